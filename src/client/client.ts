@@ -123,15 +123,15 @@ export class KvorumClient implements Kvorum {
   #closePromise: Promise<void> | undefined;
 
   /**
-   * Takes ownership of a started engine. `release` frees the transport and is called after the engine has
+   * Takes ownership of a started engine. `releaseNetwork` frees the transport and is called after the engine has
    * closed.
    *
    * @internal Use `connect`. A public constructor would expose the types of the whole engine.
    */
-  constructor(engine: ClientEngine, timeoutMs: number, release: (done: () => void) => void) {
+  constructor(engine: ClientEngine, timeoutMs: number, releaseNetwork: (done: () => void) => void) {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
-    this.#releaseNetwork = release;
+    this.#releaseNetwork = releaseNetwork;
     this.clock = createClientClock(engine);
     this.#conflictQueues = new ConflictQueues(engine);
     this.#requester = {

@@ -76,7 +76,7 @@ async function fetchNodeStatus(
   send: (request: EngineStatus) => Promise<StatusResponse>,
 ): Promise<StatusResponse> {
   const direct = send({ kind: 'status', endpoint: address });
-  const endpoint = nodeId === undefined ? undefined : engine.statusProxyFor(nodeId);
+  const endpoint = nodeId === undefined ? undefined : engine.statusRelayFor(nodeId);
   if (nodeId === undefined || endpoint === undefined) return direct;
   const relayed = send({ kind: 'status', endpoint, nodeId });
   return Promise.any([direct, relayed]).catch(() =>

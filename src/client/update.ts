@@ -222,11 +222,11 @@ export class UpdateRunner {
         waiters.delete(end);
         this.#waiterCount--;
         this.#engine.endCallerWait();
-        alarm.clear();
+        timer.clear();
         if (signal !== undefined) stopListening(signal, call);
         resolve(error);
       };
-      const alarm = this.#engine.createTimer(() => {
+      const timer = this.#engine.createTimer(() => {
         const message = `timed out after ${timeoutMs} ms waiting for this client's earlier updates of the key; nothing was changed`;
         end(new KvorumError('TIMEOUT', message));
       });
@@ -238,7 +238,7 @@ export class UpdateRunner {
       waiters.add(end);
       this.#waiterCount++;
       this.#engine.beginCallerWait();
-      alarm.set(this.#engine.nowMs() + timeoutMs);
+      timer.set(this.#engine.nowMs() + timeoutMs);
       if (isAborted(signal)) call.cancel(abortReason(signal));
     });
   }

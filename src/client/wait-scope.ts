@@ -27,9 +27,9 @@ export class WaitScope {
   }
 
   endAfter(engine: ClientEngine, timeMs: number, errorOf: () => KvorumError): void {
-    const alarm = engine.createTimer(() => this.#finish(errorOf()));
-    this.#cleanups.push(() => alarm.clear());
-    alarm.set(engine.nowMs() + timeMs);
+    const timer = engine.createTimer(() => this.#finish(errorOf()));
+    this.#cleanups.push(() => timer.clear());
+    timer.set(engine.nowMs() + timeMs);
   }
 
   /**

@@ -80,7 +80,7 @@ export interface WatchTransport {
 
 /** Receives a watch. It is called outside the node and never before `watch` returns, so it may call the backend. */
 export interface WatchListener {
-  /** The watches of one outlet must have the same principal. */
+  /** The watches of one transport must have the same principal. */
   readonly transport?: WatchTransport | undefined;
   /** While it is true, new events are not held to be batched with later ones. */
   readonly isUrgent?: boolean;
@@ -201,10 +201,10 @@ export interface Backend {
   login(user: string, password: string, address: string, options?: LoginOptions): Promise<LoginResult>;
 
   /**
-   * Counts the principal's token as in use by an open stream, until the returned function is called. `ended` is
+   * Counts the principal's token as in use by an open stream, until the returned function is called. `onEnded` is
    * called, outside the node, if the token is revoked or expires before that.
    */
-  trackToken(principal: Principal, ended: () => void): () => void;
+  trackToken(principal: Principal, onEnded: () => void): () => void;
 
   /**
    * Rejects with `DENIED` unless the requester has the rights; `details.reason` is `token`, `user` or `right`.

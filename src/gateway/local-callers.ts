@@ -1,7 +1,7 @@
 // Represents each authenticated user (principal) and address of the HTTP and etcd APIs to the node as one
 // in-process caller, for queries and watches. The node schedules heavy reads and streams fairly between
-// callers, so one principal cannot starve another. Watches with an outlet have a caller of their own, which
-// the node serves only while the outlet is writable.
+// callers, so one principal cannot starve another. Watches with a transport have a caller of their own, which
+// the node serves only while the transport is writable.
 
 import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
@@ -61,13 +61,13 @@ class TransportCaller extends PrincipalCaller {
   private readonly transport: WatchTransport;
   private isAwaitingDrain = false;
 
-  constructor(principal: Principal, context: GatewayContext, outlet: WatchTransport) {
+  constructor(principal: Principal, context: GatewayContext, transport: WatchTransport) {
     super(principal);
     this.context = context;
-    this.transport = outlet;
+    this.transport = transport;
   }
 
-  /** After it has returned 0, the node is notified when the outlet drains. */
+  /** After it has returned 0, the node is notified when the transport drains. */
   override get writableBytes(): number {
     if (this.transport.isWritable) return Infinity;
     if (this.isAwaitingDrain) return 0;
@@ -90,12 +90,14 @@ export class PrincipalCallerPool {
   }
 
   /** The caller stays valid as long as it has a request or a stream. */
-  getOrCreate(principal: Principal, outlet?: WatchTransport): PrincipalCaller {
-    const key = outlet ?? principalKey(principal);
+  getOrCreate(principal: Principal, transport?: WatchTransport): PrincipalCaller {
+    const key = transport ?? principalKey(principal);
     let caller = this.callers.get(key);
     if (caller === undefined) {
       caller =
-        outlet === undefined ? new PrincipalCaller(principal) : new TransportCaller(principal, this.context, outlet);
+        transport === undefined
+          ? new PrincipalCaller(principal)
+          : new TransportCaller(principal, this.context, transport);
       this.callers.set(key, caller);
       this.scheduleSweep();
     }

@@ -62,7 +62,7 @@ export class KeyCache {
   private readonly bytesMax: number;
   private ring: RingBuffer;
 
-  /** `bytesMax` covers records and index together. 0 disables the cache. */
+  /** `capacityBytes` covers records and index together. 0 disables the cache. */
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
     this.ring = new RingBuffer(Math.min(bytesMax, initialBytesMax));
@@ -141,11 +141,11 @@ class RingBuffer {
   private lastHash = 0;
   private lastSlot = noSlot;
 
-  constructor(bytes: number) {
-    this.capacityBytes = bytes;
-    this.bucketCount = Math.max(1, Math.floor(bytes / bytesPerBucket));
+  constructor(capacityBytes: number) {
+    this.capacityBytes = capacityBytes;
+    this.bucketCount = Math.max(1, Math.floor(capacityBytes / bytesPerBucket));
     this.slots = new Int32Array(this.bucketCount * wordsPerBucket);
-    this.records = Buffer.allocUnsafeSlow(Math.max(0, bytes - this.slots.byteLength));
+    this.records = Buffer.allocUnsafeSlow(Math.max(0, capacityBytes - this.slots.byteLength));
   }
 
   get usedBytes(): number {

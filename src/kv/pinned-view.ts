@@ -33,13 +33,13 @@ export class PinnedView implements StoreView {
   private failure: Error | undefined;
 
   /**
-   * `tables` lists the key prefixes of the tables to copy. `ended` is called once, when the view closes or
+   * `tables` lists the key prefixes of the tables to copy. `onEnded` is called once, when the view closes or
    * expires and no longer needs history to be kept.
    */
-  constructor(store: OrderedStore, tables: readonly ByteString[], ended: () => void = () => undefined) {
+  constructor(store: OrderedStore, tables: readonly ByteString[], onEnded: () => void = () => undefined) {
     this.store = store;
     this.prefixes = [metadataPrefix, ...tables].sort();
-    this.onEnded = ended;
+    this.onEnded = onEnded;
   }
 
   /**

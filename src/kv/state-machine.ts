@@ -123,7 +123,7 @@ export class StateMachine {
   private readonly hashes = new StateHashHistory();
   private readonly dataSize = new DataSize();
   private readonly scanSource: ScanSource;
-  /** The default pace: continues as soon as possible, but asynchronously. */
+  /** The default throttle: continues as soon as possible, but asynchronously. */
   private readonly defaultThrottle: Throttle = (proceed) => this.store.fetchMany([], (error) => proceed(error));
   private context: ApplyContext | undefined;
   private isLoaded = false;
@@ -421,8 +421,8 @@ export class StateMachine {
   }
 
   /** Scans all keys once, after which `dataBytes` stays current. Fails like `range`. */
-  measureDataSize(pace: Throttle, done: DoneCallback): void {
-    this.dataSize.measure(this.scanSource, pace, done);
+  measureDataSize(throttle: Throttle, done: DoneCallback): void {
+    this.dataSize.measure(this.scanSource, throttle, done);
   }
 
   /** The head of a live key. It may include commands of a partly applied entry, which are committed. */
@@ -466,42 +466,42 @@ export class StateMachine {
 
   /**
    * Reads one page of a range at `query.revision`, or at the current revision. `done` is never called before
-   * this returns. It gets FUTURE_REVISION, COMPACTED, CORRUPT, or an error from the store or `pace`, with an
+   * this returns. It gets FUTURE_REVISION, COMPACTED, CORRUPT, or an error from the store or `throttle`, with an
    * empty page.
    */
   range(
     query: RangeQuery,
     done: (error: Error | undefined, page: RangePage) => void,
-    pace: Throttle = this.defaultThrottle,
+    throttle: Throttle = this.defaultThrottle,
   ): void {
-    readPage(this.scanSource, query, pace, done);
+    readPage(this.scanSource, query, throttle, done);
   }
 
   /** Counts the keys of a range at `query.revision`, or at the current revision. Fails like `range`. */
   count(
     query: CountQuery,
     done: (error: Error | undefined, counted: CountResult) => void,
-    pace: Throttle = this.defaultThrottle,
+    throttle: Throttle = this.defaultThrottle,
   ): void {
-    countKeys(this.scanSource, query, pace, done);
+    countKeys(this.scanSource, query, throttle, done);
   }
 
   /** Reads the changes of one key, newest first. Fails like `range`. */
   keyHistory(
     query: KeyHistoryQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Throttle = this.defaultThrottle,
+    throttle: Throttle = this.defaultThrottle,
   ): void {
-    readKeyHistory(this.scanSource, query, pace, done);
+    readKeyHistory(this.scanSource, query, throttle, done);
   }
 
   /** Reads the changes in a range, oldest first. Fails like `range`. */
   changes(
     query: ChangesQuery,
     done: (error: Error | undefined, page: ChangesPage) => void,
-    pace: Throttle = this.defaultThrottle,
+    throttle: Throttle = this.defaultThrottle,
   ): void {
-    readChanges(this.scanSource, query, pace, done);
+    readChanges(this.scanSource, query, throttle, done);
   }
 
   /**

@@ -56,11 +56,11 @@ export class Listeners {
   private healthListener: HealthListener | undefined;
 
   /** `loaded` is the result of `loadTls` for these options. */
-  constructor(options: ListenerOptions, loaded: LoadedTls | undefined, parts: ListenerDependencies) {
+  constructor(options: ListenerOptions, loaded: LoadedTls | undefined, dependencies: ListenerDependencies) {
     const { listenAddress, tls } = options;
-    const { limits, report, routes } = parts;
+    const { limits, report, routes } = dependencies;
     this.options = options;
-    this.dependencies = parts;
+    this.dependencies = dependencies;
     const exposed = [listenAddress, options.extraListenAddress ?? listenAddress].find(
       (address) => !isLoopback(address),
     );

@@ -34,7 +34,7 @@ const requestsByKind: Readonly<Record<'write' | 'read' | 'raise', EngineRequest>
 
 class Bench implements RequestOwner {
   readonly world = new FakeWorld();
-  readonly alarms = new TimerQueue(this.world.env.clock, this.world.env.timers);
+  readonly timerQueue = new TimerQueue(this.world.env.clock, this.world.env.timers);
   readonly session = new Session('s'.repeat(16), 0, 0);
   readonly reported: string[] = [];
   readonly request: PendingRequest;
@@ -72,7 +72,7 @@ const actions = {
   'refused, expired': ({ request }) => request.recordRejection(carrier, response('SESSION_EXPIRED', 'unknown')),
   'refused, stale': ({ request }) => request.recordRejection(carrier, response('STALE', 'unknown')),
   retry: ({ request }) => request.retry(),
-  delay: ({ request, alarms }) => request.delayUntil(alarms, 1_100),
+  delay: ({ request, timerQueue }) => request.delayUntil(timerQueue, 1_100),
   wake: ({ request }) => request.requeueAfterDelay(),
   finish: ({ request }) => request.finish(),
 } as const satisfies Record<string, Action>;

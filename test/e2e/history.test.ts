@@ -36,7 +36,7 @@ describe('txn', () => {
 
   test('reports the location of an error in the file, and applies nothing', async () => {
     const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
-    for (const [text, args] of [
+    for (const [text, expectedError] of [
       [wrong, 'stdin, line 2, column 19: value must be text'],
       ['success:\n  - { put: wrong, value: x }\n  - { putt: wrong }\n', 'stdin, line 3, column 5: putt is not a field'],
       ['success:\n  - { put: wrong, value: x }\nfailur: []\n', 'stdin, line 3, column 9: failur is not a field'],
@@ -44,7 +44,7 @@ describe('txn', () => {
     ] as const) {
       const { code, stdout, stderr } = await kvorum(['txn', '-'], text);
       expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
-      expect(stderr).toContain(args);
+      expect(stderr).toContain(expectedError);
     }
     expect((await kvorum(['txn', 'no-such-file'])).stderr).toContain('cannot read no-such-file');
     expect((await kvorum(['get', 'wrong'])).code).toBe(3);

@@ -27,7 +27,7 @@ describe('operations', () => {
     [deleteRange('a', 'c'), ['write a..c'], undefined],
     [deleteRange('', undefined), ['write ..'], undefined],
     [closeSession, [], undefined],
-  ])('%j touch what they write', (operation, touches, soleKey) => {
+  ])('%j declares the keys that it writes', (operation, touches, soleKey) => {
     expect(touchesOf(operation)).toEqual(touches);
     expect(findSingleKey(operation)).toBe(soleKey);
   });

@@ -207,7 +207,7 @@ const rows: readonly Row[] = [
     'connections outlive their token',
     'closes',
     'server/access/tokens.ts',
-    'for (const ended of [...holders.endCallbacks]) ended();',
+    'for (const onEnded of [...holders.endCallbacks]) onEnded();',
     '',
   ],
   ['tokens never expire', 'expires', rejections, '!isExpired(token, wallMs())', 'true'],

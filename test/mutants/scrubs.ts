@@ -101,7 +101,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC13',
     'each slice boundary is longer than the last',
-    [reclaimer, 'const middle = roundestBetween(low, high);', 'const middle = (low + high) / 2n;'],
+    [reclaimer, 'const middle = splitPointBetween(low, high);', 'const middle = (low + high) / 2n;'],
     ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
   ),
   mutant(

@@ -26,10 +26,10 @@ export class AbandonedWriteTracker {
   private readonly timer: Timer;
   private awaitedWrite: AwaitedWrite | undefined;
 
-  /** `decide` is called once for each session that was passed to `await`. */
-  constructor(context: EngineContext, decide: (session: Session, isOpen: boolean) => void) {
+  /** `onOutcome` is called once for each session that was passed to `await`. */
+  constructor(context: EngineContext, onOutcome: (session: Session, isOpen: boolean) => void) {
     this.context = context;
-    this.onOutcome = decide;
+    this.onOutcome = onOutcome;
     this.timer = new Timer(context.timerQueue, () => this.end(false));
   }
 

@@ -79,7 +79,7 @@ export class Connection implements LinkOwner, RequestConnection {
   /** The node does not advertise this address, which may therefore be a load balancer's. */
   mayBeProxy = false;
   /** The node can relay requests to the leader. */
-  canForwardToLeader = false;
+  canRelay = false;
   /** Whether the node accepts a `members` request with `probes`. */
   private probesVoters = false;
   /** The leader according to this node, while the connection is ready. */
@@ -115,7 +115,7 @@ export class Connection implements LinkOwner, RequestConnection {
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
-  private isForwardingToLeader = false;
+  private isRelaying = false;
   private openedAtMs = 0;
   private readyAtMs = 0;
   private failureCount = 0;
@@ -255,10 +255,10 @@ export class Connection implements LinkOwner, RequestConnection {
     return taken;
   }
 
-  /** Asks the node, before any further request, to forward those that need the leader. */
-  enableForwardingToLeader(): void {
-    if (this.isForwardingToLeader) return;
-    this.isForwardingToLeader = true;
+  /** Asks the node, before any further request, to relay those that need the leader. */
+  enableRelaying(): void {
+    if (this.isRelaying) return;
+    this.isRelaying = true;
     this.clusterTime.invalidate();
     this.outbox.add({ kind: 'relay', requestId: this.context.nextRequestId() }, undefined, 0);
   }
@@ -268,7 +268,7 @@ export class Connection implements LinkOwner, RequestConnection {
    * connection afterwards.
    */
   private queueClusterTimePing(): number | undefined {
-    if (!this.canForwardToLeader) return undefined;
+    if (!this.canRelay) return undefined;
     const requestId = this.context.nextRequestId();
     this.outbox.add({ kind: 'ping', requestId, wantsClusterTime: true }, undefined, 0);
     // Without an outstanding request, nothing else would detect that the connection is dead.
@@ -429,7 +429,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
-    this.canForwardToLeader = hello.relays === true;
+    this.canRelay = hello.relays === true;
     this.probesVoters = hello.probesVoters === true;
     this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);
@@ -514,7 +514,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.outstandingReadCount = 0;
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
-    this.isForwardingToLeader = false;
+    this.isRelaying = false;
   }
 
   private onDialTimer(): void {

@@ -12,7 +12,7 @@ import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import { isSlower, ReadRouter } from './read-routing.js';
-import { ProxySelector } from './relay-route.js';
+import { RelaySelector } from './relay-selector.js';
 import type { StreamRequest } from './streams.js';
 import { Timer } from './timer-queue.js';
 
@@ -50,7 +50,7 @@ export class Connections {
   private leaderConnection: Connection | undefined;
   /** The leader that `leaderConnection` reaches. */
   leaderId: string | undefined = undefined;
-  private readonly proxySelector = new ProxySelector();
+  private readonly relaySelector = new RelaySelector();
   /** When a ready connection last ended. */
   private disconnectedAtMs = -Infinity;
   /** The highest term seen. */
@@ -87,13 +87,13 @@ export class Connections {
   }
 
   /** Whether the leader is reached through another node. */
-  get isLeaderViaProxy(): boolean {
+  get isLeaderViaRelay(): boolean {
     return this.leaderConnection !== undefined && this.leaderConnection.nodeId !== this.leaderId;
   }
 
   /** Whether writes wait because the relaying node could not get the cluster time from the leader. */
-  get isForwardingStalled(): boolean {
-    return this.isLeaderViaProxy && this.leaderConnection?.clusterTime.isUnavailable === true;
+  get isRelayStalled(): boolean {
+    return this.isLeaderViaRelay && this.leaderConnection?.clusterTime.isUnavailable === true;
   }
 
   /** Whether no responsive leader is connected. */
@@ -132,7 +132,7 @@ export class Connections {
 
   /** Like `connectionForAddress`, for a request that names its node. A format upgrade may also be relayed. */
   connectionForEndpoint({ request }: PendingRequest, address: string): Connection | undefined {
-    return request.kind === 'raiseFormat' && this.isLeaderViaProxy
+    return request.kind === 'raiseFormat' && this.isLeaderViaRelay
       ? this.leaderConnection
       : this.connectionForAddress(address);
   }
@@ -141,13 +141,11 @@ export class Connections {
    * Returns the address of a node that can fetch the status of an unconnected member on this client's behalf.
    * Returns `undefined` if this client seems able to reach the members at their own addresses.
    */
-  statusProxyFor(nodeId: string): string | undefined {
+  statusRelayFor(nodeId: string): string | undefined {
     if (this.readyConnectionTo(nodeId) !== undefined) return undefined;
     const ready = [...this.all].filter(({ state }) => state === 'ready');
     const isDirect = ready.some(({ address }) => this.members.some((member) => member.address === address));
-    return isDirect && !this.isLeaderViaProxy
-      ? undefined
-      : ready.find(({ canForwardToLeader }) => canForwardToLeader)?.address;
+    return isDirect && !this.isLeaderViaRelay ? undefined : ready.find(({ canRelay }) => canRelay)?.address;
   }
 
   /** Chooses the connection for a read; `undefined` if none has capacity. */
@@ -260,9 +258,9 @@ export class Connections {
     }
     if (leaderId === nodeId) return `connected to ${nodeId}, which is the leader`;
     const follows = `connected to ${nodeId}, which follows ${leaderId}`;
-    if (this.isForwardingStalled && nodeId === this.leaderConnection?.nodeId)
+    if (this.isRelayStalled && nodeId === this.leaderConnection?.nodeId)
       return `${follows} but cannot relay to it: they are not connected, or ${leaderId} runs an older version`;
-    if (!this.endpointsOnly || this.isLeaderViaProxy || this.readyConnectionTo(leaderId) !== undefined) return follows;
+    if (!this.endpointsOnly || this.isLeaderViaRelay || this.readyConnectionTo(leaderId) !== undefined) return follows;
     return `${follows}; ${leaderId} is not among the endpoints that responded, and this client is restricted to its endpoints`;
   }
 
@@ -352,7 +350,7 @@ export class Connections {
   }
 
   /** Handles a node that has stopped responding. */
-  onSuspect(connection: Connection): void {
+  onUnresponsive(connection: Connection): void {
     if (connection === this.leaderConnection) this.probeAll(this.context.env.clock.nowMs());
   }
 
@@ -364,7 +362,7 @@ export class Connections {
   /** Handles a leader notice. A leader that is not connected is dialed immediately. */
   onLeaderNotice(leaderId: string | undefined): void {
     this.updateLeader();
-    if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isLeaderViaProxy)) return;
+    if (leaderId === undefined || (this.leaderConnection !== undefined && !this.isLeaderViaRelay)) return;
     for (const connection of this.connectionsByAddress.values()) {
       if (connection.state === 'down' && this.reachesNode(connection, leaderId)) connection.dial();
     }
@@ -407,8 +405,8 @@ export class Connections {
       else if (fallbackId !== undefined) recheckAtMs = Math.min(recheckAtMs, fallbackAtMs);
     }
     const direct = leaderId === undefined ? undefined : this.readyConnectionTo(leaderId);
-    const relay = this.proxySelector.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
-    relay.connection?.enableForwardingToLeader();
+    const relay = this.relaySelector.choose(direct === undefined ? leaderId : undefined, this.all, nowMs);
+    relay.connection?.enableRelaying();
     recheckAtMs = Math.min(recheckAtMs, relay.recheckAtMs);
     this.leaderRecheckTimer.clear();
     if (recheckAtMs !== Infinity) this.leaderRecheckTimer.set(recheckAtMs);

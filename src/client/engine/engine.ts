@@ -111,8 +111,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   /** The address of a node that should fetch this member's status, if there is one. */
-  statusProxyFor(nodeId: string): string | undefined {
-    return this.connections.statusProxyFor(nodeId);
+  statusRelayFor(nodeId: string): string | undefined {
+    return this.connections.statusRelayFor(nodeId);
   }
 
   /** The state of every address, for error messages. */
@@ -158,7 +158,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     );
   }
 
-  /** Creates an unset alarm on the engine's clock. Alarms do not fire after the engine is closed. */
+  /** Creates an unset timer on the engine's clock. Timers do not fire after the engine is closed. */
   createTimer(callback: () => void): Timer {
     return new Timer(this.context.timerQueue, callback);
   }
@@ -166,13 +166,13 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** Calls back after a random time in `msMin` .. `msMax`, or earlier if the engine is closed. */
   sleepRandom(msMin: number, msMax: number, done: () => void): void {
     const end = (): void => {
-      alarm.clear();
+      timer.clear();
       this.sleepCancellers.delete(end);
       done();
     };
-    const alarm = this.createTimer(end);
+    const timer = this.createTimer(end);
     this.sleepCancellers.add(end);
-    if (this.closedError() === undefined) alarm.set(this.nowMs() + this.context.randomBetween(msMin, msMax));
+    if (this.closedError() === undefined) timer.set(this.nowMs() + this.context.randomBetween(msMin, msMax));
     else this.context.env.timers.defer(end);
   }
 
@@ -184,7 +184,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     let isPending = true;
     const cancel = (): void => {
       isPending = false;
-      alarm.clear();
+      timer.clear();
       this.sleepCancellers.delete(end);
     };
     const end = (): void => {
@@ -192,9 +192,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       cancel();
       done(this.closedError() !== undefined);
     };
-    const alarm = this.createTimer(end);
+    const timer = this.createTimer(end);
     this.sleepCancellers.add(end);
-    if (this.closedError() === undefined) alarm.set(atMs);
+    if (this.closedError() === undefined) timer.set(atMs);
     else this.context.env.timers.defer(end);
     return cancel;
   }
@@ -410,7 +410,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   }
 
   onNodeUnresponsive(connection: Connection): void {
-    this.connections.onSuspect(connection);
+    this.connections.onUnresponsive(connection);
     if (this.connections.isLeaderMissing) return;
     // The caller did not choose this silent node and the leader is responsive, so resend these reads
     // elsewhere without waiting for the timeout.
@@ -496,7 +496,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       if (connection === leader) continue;
       const isFormer = connection === former;
       this.rerouteRequests(
-        connection.withdrawRequests((sent) => sent.needsLeader || (isFormer && sent.lane !== 'status')),
+        connection.withdrawRequests((sent) => sent.needsLeader || (isFormer && sent.category !== 'status')),
       );
     }
     for (const request of this.queues.delayedRequests) {
@@ -526,7 +526,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private handleRejection(connection: Connection, request: SentRequest, response: ErrorResponse): void {
     const { code } = response;
     request.recordRejection(connection, response);
-    const cannotRelay = code === 'UNAVAILABLE' && this.connections.isLeaderViaProxy;
+    const cannotRelay = code === 'UNAVAILABLE' && this.connections.isLeaderViaRelay;
     if ((code === 'NOT_LEADER' || cannotRelay) && request.needsLeader) this.connections.handleNotLeader(connection);
     if (code === 'UNAVAILABLE') connection.readStats.onResponse(request, true);
     const isSessionLost = request.isWrite && isSessionRejection(response);
@@ -587,7 +587,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
-    const hasLeader = connections.leader !== undefined && !connections.isForwardingStalled;
+    const hasLeader = connections.leader !== undefined && !connections.isRelayStalled;
     this.abandonRequest(request, deadlineError(request, hasLeader, connections));
   }
 

@@ -48,7 +48,7 @@ export interface RequestOwner {
 /** The fields and transitions common to all states. */
 export interface RequestBase extends TimerItem {
   readonly request: EngineRequest;
-  readonly lane: RequestCategory;
+  readonly category: RequestCategory;
   /** The request's position in its queue, set by that queue. */
   queuePosition: number;
   readonly isWrite: boolean;
@@ -106,7 +106,7 @@ export interface RequestBase extends TimerItem {
   /** sent -> queued, after a rejection. */
   retry(): void;
   /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
-  delayUntil(alarms: TimerQueue, untilMs: number): void;
+  delayUntil(timerQueue: TimerQueue, untilMs: number): void;
   /** delayed -> queued. */
   requeueAfterDelay(): void;
   /** Any but done -> done. */
@@ -199,7 +199,7 @@ class RequestRecord implements RequestBase {
     this.owner = owner;
     this.request = request;
     this.traits = rule;
-    this.isWrite = rule.lane === 'write';
+    this.isWrite = rule.category === 'write';
     this.readFrom = rule.readFrom(request);
     this.needsLatestState = rule.needsLatestState(request);
     this.needsSeenRevision = rule.needsSeenRevision(request);
@@ -210,8 +210,8 @@ class RequestRecord implements RequestBase {
     this.atMs = nowMs + timeoutMs;
   }
 
-  get lane(): RequestCategory {
-    return this.traits.lane;
+  get category(): RequestCategory {
+    return this.traits.category;
   }
 
   get needsLeader(): boolean {
@@ -307,11 +307,11 @@ class RequestRecord implements RequestBase {
     this.markQueued();
   }
 
-  delayUntil(alarms: TimerQueue, untilMs: number): void {
+  delayUntil(timerQueue: TimerQueue, untilMs: number): void {
     assert(this.state === 'sent' && this.isRejected, 'a request was delayed although it was not rejected');
     this.state = 'delayed';
     this.connection = undefined;
-    this.retryTimer ??= new Timer(alarms, () => this.owner.onRetry(this as PendingRequest));
+    this.retryTimer ??= new Timer(timerQueue, () => this.owner.onRetry(this as PendingRequest));
     this.retryTimer.set(untilMs);
   }
 

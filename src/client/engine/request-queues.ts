@@ -73,7 +73,7 @@ export class RequestQueues {
   }
 
   private queueFor(request: PendingRequest): RequestQueue {
-    switch (request.lane) {
+    switch (request.category) {
       case 'write':
         return request.session === undefined ? this.queueForUnsequencedWrite(request) : this.writeRetries;
       case 'read':
@@ -81,7 +81,7 @@ export class RequestQueues {
       case 'status':
         return this.statusRequests;
       default:
-        return assertNever(request.lane);
+        return assertNever(request.category);
     }
   }
 }

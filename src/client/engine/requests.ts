@@ -111,7 +111,7 @@ export type RequestCategory = 'write' | 'read' | 'status';
 export type RequestFrame = OutgoingFrame & { readonly requestId: number };
 
 export interface RequestTraits<Request extends EngineRequest> {
-  readonly lane: RequestCategory;
+  readonly category: RequestCategory;
   /** Whether the request changes state, so that an attempt without a response may have taken effect. */
   readonly isMutation: boolean;
   /** The frame kind of its response. */
@@ -132,7 +132,7 @@ export interface RequestTraits<Request extends EngineRequest> {
 }
 
 const writeTraits = {
-  lane: 'write',
+  category: 'write',
   isMutation: true,
   sizeBytes: ({ operation }: EngineWrite | EngineTransaction): number =>
     operationTraits(operation).sizeBytes(operation),
@@ -153,7 +153,7 @@ const writeTraits = {
 } as const;
 
 const readTraits = {
-  lane: 'read',
+  category: 'read',
   isMutation: false,
   readFrom: ({ readFrom, consistency }: ReadRequestBase): ReadFrom =>
     consistency.kind === 'leaderLease' ? 'leaderOnly' : readFrom,
@@ -190,7 +190,7 @@ function baseReadTraits<Response extends ResponseFrame['kind'], Request = unknow
  * Membership requests are retried on the next leader, which gives the same response to a repeated request.
  */
 const memberRequestTraits = {
-  lane: 'read',
+  category: 'read',
   isMutation: false,
   sizeBytes: (): number => 0,
   readFrom: (): ReadFrom => 'leaderOnly',
@@ -203,7 +203,7 @@ const memberRequestTraits = {
 /** Requests that may name the node that they are sent to. */
 const statusTraits = {
   ...memberRequestTraits,
-  lane: 'status',
+  category: 'status',
   readFrom: (): ReadFrom => 'leader',
   endpoint: ({ endpoint }: Extract<EngineRequest, { kind: 'status' | 'raiseFormat' }>) => endpoint,
 } as const;

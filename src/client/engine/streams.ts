@@ -216,9 +216,9 @@ export function createRejectedStream(
 
 /** Validates a stream request, and returns the error if there is one. */
 export function validateStreamRequest({ argument, creditBytes }: StreamRequest): KvorumError | undefined {
-  const { streamArgumentBytesMax: bytesMax, streamCreditBytesMax: creditMax } = wireLimits;
-  if (!Number.isSafeInteger(creditBytes) || creditBytes < 1 || creditBytes > creditMax) {
-    const message = `creditBytes of a stream must be an integer 1 .. ${creditMax}, not ${creditBytes}`;
+  const { streamArgumentBytesMax: bytesMax, streamCreditBytesMax } = wireLimits;
+  if (!Number.isSafeInteger(creditBytes) || creditBytes < 1 || creditBytes > streamCreditBytesMax) {
+    const message = `creditBytes of a stream must be an integer 1 .. ${streamCreditBytesMax}, not ${creditBytes}`;
     return new KvorumError('INVALID_ARGUMENT', message);
   }
   if (argument.length > bytesMax) {

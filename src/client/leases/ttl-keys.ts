@@ -150,14 +150,14 @@ export class TtlKeys {
     const end = (): void => {
       if (isWaiting) this.#engine.endCallerWait();
       isWaiting = false;
-      alarm.clear();
+      timer.clear();
     };
-    const alarm = this.#engine.createTimer(() => {
+    const timer = this.#engine.createTimer(() => {
       end();
       expire();
     });
     this.#engine.beginCallerWait();
-    alarm.set(untilMs);
+    timer.set(untilMs);
     return end;
   }
 }

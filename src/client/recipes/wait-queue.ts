@@ -65,12 +65,12 @@ export class WaitQueue {
   readonly key: string;
   #pendingEnqueue: Promise<unknown> | undefined;
 
-  /** `granted` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
-  constructor(kv: WaitQueueCalls, name: string, lease: LeaseState, granted: Promise<unknown> = Promise.resolve()) {
+  /** `leaseGrant` resolves when the lease's grant completes. If the grant failed, the lease's signal aborts. */
+  constructor(kv: WaitQueueCalls, name: string, lease: LeaseState, leaseGrant: Promise<unknown> = Promise.resolve()) {
     this.#kv = kv;
     this.#prefix = `${name}/`;
     this.#lease = lease;
-    this.#leaseGrant = granted;
+    this.#leaseGrant = leaseGrant;
     this.key = `${this.#prefix}${lease.id.toString(16)}`;
   }
 

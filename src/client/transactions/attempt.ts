@@ -104,8 +104,8 @@ export class TransactionAttempt implements TransactionScope {
   /** The pinned revision was compacted, so it can no longer be read. */
   private isCompacted = false;
 
-  constructor(call: TransactContext) {
-    this.context = call;
+  constructor(context: TransactContext) {
+    this.context = context;
   }
 
   get [scopeControl](): ScopeControl {

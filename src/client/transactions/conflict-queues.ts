@@ -140,10 +140,10 @@ export class QueuePermit {
   #isHeld = true;
   #conflictCount = 0;
 
-  constructor(engine: ClientEngine, queue: KeyConflictQueue, handOver: () => void) {
+  constructor(engine: ClientEngine, queue: KeyConflictQueue, grantNextPermit: () => void) {
     this.#engine = engine;
     this.#queue = queue;
-    this.#grantNextPermit = handOver;
+    this.#grantNextPermit = grantNextPermit;
   }
 
   /** The queue's conflicts since its last commit, which determine the backoff. */

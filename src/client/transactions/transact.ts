@@ -56,14 +56,14 @@ class TransactCall<T> implements TransactContext {
     engine: ClientEngine,
     queues: ConflictQueues,
     calls: TransactCalls,
-    bounds: TransactLimits,
+    limits: TransactLimits,
   ) {
     this.#fn = fn;
     this.engine = engine;
     this.#queues = queues;
     this.calls = calls;
-    this.#limits = bounds;
-    this.deadlineMs = engine.nowMs() + bounds.timeoutMs;
+    this.#limits = limits;
+    this.deadlineMs = engine.nowMs() + limits.timeoutMs;
   }
 
   timeoutError(): KvorumError {

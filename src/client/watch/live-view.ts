@@ -113,13 +113,13 @@ export class OpenLiveView implements LiveView {
     if (this.#hasSnapshot && this.#revision >= revision) return Promise.resolve();
     if (isAborted(signal)) return Promise.reject(abortedError(abortReason(signal)));
     return new Promise((resolve, reject) => {
-      const alarm = this.#engine.createTimer(() => waiter.onDone(timeoutError()));
+      const timer = this.#engine.createTimer(() => waiter.onDone(timeoutError()));
       const abort = { cancel: (cause: unknown): void => waiter.onDone(abortedError(cause)) };
       const waiter: RevisionWaiter = {
         revision,
         onDone: (error) => {
           if (!this.#waiters.delete(waiter)) return;
-          alarm.clear();
+          timer.clear();
           if (signal !== undefined) stopListening(signal, abort);
           this.#engine.endCallerWait();
           if (error === undefined) resolve();
@@ -129,7 +129,7 @@ export class OpenLiveView implements LiveView {
       if (signal !== undefined) cancelOnAbort(signal, abort);
       this.#waiters.add(waiter);
       this.#engine.beginCallerWait();
-      alarm.set(this.#engine.nowMs() + timeoutMs);
+      timer.set(this.#engine.nowMs() + timeoutMs);
     });
   }
 
@@ -221,11 +221,11 @@ class ChangeIterator implements AsyncIterableIterator<LiveChanges> {
   constructor(
     engine: ClientEngine,
     changesSince: (before: PreviousEntries) => LiveChanges | undefined,
-    closed: () => void,
+    onClosed: () => void,
   ) {
     this.#pendingReads = new PendingReads(engine);
     this.#changesSince = changesSince;
-    this.#onClosed = closed;
+    this.#onClosed = onClosed;
   }
 
   /** `now` holds the current entries. A key that is back in the state its reader last saw is dropped. */

@@ -14,14 +14,14 @@ export const stallPollMs = 500;
  */
 export function nextOrStall(engine: ClientEngine, watch: Watch): Promise<WatchBatch | 'stalled' | undefined> {
   return new Promise((resolve, reject) => {
-    const alarm = engine.createTimer(() => {
+    const timer = engine.createTimer(() => {
       if (watch.status.state === 'stalled') resolve('stalled');
-      else alarm.set(engine.nowMs() + stallPollMs);
+      else timer.set(engine.nowMs() + stallPollMs);
     });
-    alarm.set(engine.nowMs() + stallPollMs);
+    timer.set(engine.nowMs() + stallPollMs);
     watch
       .next()
       .then(({ value }) => resolve(value), reject)
-      .finally(() => alarm.clear());
+      .finally(() => timer.clear());
   });
 }

@@ -50,9 +50,9 @@ export class ErrorListeners {
   readonly #sourceName: string;
   #lastWarning: string | undefined;
 
-  /** `source` names the worker or follower in warnings. */
-  constructor(source: string) {
-    this.#sourceName = source;
+  /** `sourceName` names the worker or follower in warnings. */
+  constructor(sourceName: string) {
+    this.#sourceName = sourceName;
   }
 
   add(event: string, listener: ErrorListener): void {

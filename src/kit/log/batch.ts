@@ -85,12 +85,12 @@ export class FollowerBatch {
   #outageError: unknown;
 
   constructor(
-    work: BatchHandler,
+    handler: BatchHandler,
     state: CursorState,
     events: readonly [PageEvent, ...PageEvent[]],
     conditions: BatchConditions,
   ) {
-    this.#handler = work;
+    this.#handler = handler;
     this.#state = state;
     this.#events = events;
     this.#conditions = conditions;

@@ -42,9 +42,9 @@ export class EventReader {
   /** How many events are expected to fit the size limit of a read. */
   #eventsPerRead = Infinity;
 
-  constructor(store: LogStore, name: string) {
+  constructor(store: LogStore, followerName: string) {
     this.#store = store;
-    this.#followerName = name;
+    this.#followerName = followerName;
   }
 
   /** Saves a round trip when the caller knows where the cursor has moved. */

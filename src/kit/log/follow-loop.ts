@@ -53,12 +53,12 @@ export class FollowLoop {
   /** Those of them that stalled at the first event. */
   #stallStreak: { readonly count: number; readonly sinceMs: number } | undefined;
 
-  constructor(plan: FollowerSettings, host: FollowLoopHost) {
-    this.#settings = plan;
+  constructor(settings: FollowerSettings, host: FollowLoopHost) {
+    this.#settings = settings;
     this.#host = host;
     this.#signal = host.shutdown.drainSignal;
-    this.#reader = new EventReader(plan.store, plan.name);
-    this.#batchSize = plan.batchSize;
+    this.#reader = new EventReader(settings.store, settings.name);
+    this.#batchSize = settings.batchSize;
   }
 
   /** Handles events until the follower stops, the cursor changes kind, or the next event needs other software. */

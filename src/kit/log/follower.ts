@@ -48,11 +48,11 @@ export class LogFollower implements Follower {
   /** The position of the last event that was reported as needing other software. */
   #reportedIncompatiblePosition = '';
 
-  constructor(plan: FollowerSettings) {
-    this.#settings = plan;
-    this.#cursorKey = plan.store.keys.cursorKey(plan.name);
-    this.#errors = new ErrorListeners(`follower ${plan.name} of ${plan.store.keys.prefix}`);
-    this.#crashMarker = new CrashMarker(plan.store.kv);
+  constructor(settings: FollowerSettings) {
+    this.#settings = settings;
+    this.#cursorKey = settings.store.keys.cursorKey(settings.name);
+    this.#errors = new ErrorListeners(`follower ${settings.name} of ${settings.store.keys.prefix}`);
+    this.#crashMarker = new CrashMarker(settings.store.kv);
     const signal = this.#shutdown.endSignal;
     this.started = new Promise((resolve, reject) => {
       this.#onStarted = resolve;
@@ -64,7 +64,7 @@ export class LogFollower implements Follower {
     this.started.catch(() => undefined);
     const registering = this.#register();
     this.#firstRegistration = registering.catch(() => undefined);
-    plan.store.trackRegistration(this.#firstRegistration);
+    settings.store.trackRegistration(this.#firstRegistration);
     this.done = this.#run(registering).then(() => this.#shutdown.end(closedError()));
   }
 

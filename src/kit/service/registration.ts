@@ -24,11 +24,11 @@ export class InstanceRegistration implements ServiceRegistration {
   #registration: Registration | undefined;
   #isHealthy = true;
 
-  constructor(kv: Kvorum, announcement: InstanceRecord) {
-    this.id = announcement.id;
+  constructor(kv: Kvorum, record: InstanceRecord) {
+    this.id = record.id;
     this.#kv = kv;
-    this.#record = announcement;
-    this.#intervalMs = Math.min(announcement.ttlMs / 3, checkIntervalMsMax);
+    this.#record = record;
+    this.#intervalMs = Math.min(record.ttlMs / 3, checkIntervalMsMax);
   }
 
   get isHealthy(): boolean {

@@ -290,7 +290,7 @@ export class TaskExecution {
     const run = this.#beginRun('the handler');
     const steps = this.#createSteps(run);
     try {
-      await run.callAndDraftCommit(this.#id, (tx) => this.#callHandler(tx, run, steps));
+      await run.callWithoutCommit(this.#id, (tx) => this.#callHandler(tx, run, steps));
       steps.checkAfterHandlerReturn();
     } catch (error) {
       run.abort(error);

@@ -89,7 +89,7 @@ export class HandlerRun {
   }
 
   /** Calls `fn` with a new scope. Fails as soon as the run is aborted, even if `fn` has not returned. */
-  async callAndDraftCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
+  async callWithoutCommit<T>(id: string, fn: (tx: TransactionScope) => T | Promise<T>): Promise<DraftedCommit<T>> {
     const call = async (tx: TransactionScope): Promise<DraftedCommit<T>> => {
       const { nonce } = this.#idSeed;
       if (nonce === undefined) deriveIdsFrom(tx, id);
@@ -125,7 +125,7 @@ export class HandlerRun {
   ): Promise<void> {
     const { clock } = this.#queue.kv;
     for (let conflicts = 1; ; conflicts++) {
-      const { result, draftCommit, canConflict } = await this.callAndDraftCommit(id, fn);
+      const { result, draftCommit, canConflict } = await this.callWithoutCommit(id, fn);
       this.throwIfAborted();
       this.stopTimer();
       if (await commit(result, draftCommit, canConflict)) return;

@@ -42,12 +42,12 @@ const scanBatchBytes = 1_048_576;
 export function countKeys(
   source: ScanSource,
   query: CountQuery,
-  pace: Throttle,
+  throttle: Throttle,
   done: (error: Error | undefined, counted: CountResult) => void,
 ): void {
   const revision = query.revision === 0 ? source.newestRevision() : query.revision;
-  const counter: KeyCounter = new KeyCounter(source, revision, query, pace, (error) => {
-    if (wasCompactedDuringRead(query, error)) countKeys(source, query, pace, done);
+  const counter: KeyCounter = new KeyCounter(source, revision, query, throttle, (error) => {
+    if (wasCompactedDuringRead(query, error)) countKeys(source, query, throttle, done);
     else done(error, { revision, count: counter.count });
   });
   if (isOneKey(query)) counter.countOneKey();
@@ -65,11 +65,11 @@ class KeyCounter {
   /** The part of the span that is not counted yet. */
   private uncountedSpan: KeyInterval;
 
-  constructor(source: ScanSource, revision: Revision, span: KeySpan, pace: Throttle, done: DoneCallback) {
+  constructor(source: ScanSource, revision: Revision, span: KeySpan, throttle: Throttle, done: DoneCallback) {
     this.source = source;
     this.cache = source.memtables.countCache;
     this.revision = revision;
-    this.throttle = pace;
+    this.throttle = throttle;
     this.done = done;
     this.keysPerSliceMax = intervalsPerSlice * this.cache.keysPerIntervalMin;
     this.uncountedSpan = { start: span.start, end: span.end ?? afterAllKeys };

@@ -53,7 +53,7 @@ const sliceBytesMax = 65_536;
 export function readKeyHistory(
   source: ScanSource,
   query: KeyHistoryQuery,
-  pace: Throttle,
+  throttle: Throttle,
   done: ChangesPageCallback,
 ): void {
   const page = new ChangesPageBuilder(source, query);
@@ -91,7 +91,7 @@ export function readKeyHistory(
     };
     const failure = error ?? page.findRevisionError() ?? catchKvorumError(readUnlessSlow);
     if (failure !== undefined || page.hasEnded) page.finish(failure, done);
-    else pace(next, nextBytes);
+    else throttle(next, nextBytes);
   };
   const prefetchAndProceed = (error: Error | undefined): void => {
     if (error !== undefined) return proceed(error);
@@ -100,7 +100,7 @@ export function readKeyHistory(
       close();
     });
   };
-  pace(proceed, 0);
+  throttle(proceed, 0);
 }
 
 const noVersion: SkipLink = { revision: 0, sub: 0, valueBytes: 0 };
@@ -127,7 +127,12 @@ function positionBefore(version: Version, revision: Revision, compacted: Revisio
 }
 
 /** The changes of a span, the oldest first. `done` is never called before this returns. */
-export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throttle, done: ChangesPageCallback): void {
+export function readChanges(
+  source: ScanSource,
+  query: ChangesQuery,
+  throttle: Throttle,
+  done: ChangesPageCallback,
+): void {
   const page = new ChangesPageBuilder(source, query);
   let position = query.after;
   const take = (version: Version): boolean => !isInSpan(version.key, query) || page.add(version);
@@ -140,10 +145,10 @@ export function readChanges(source: ScanSource, query: ChangesQuery, pace: Throt
       if (rejection !== undefined) return page.finish(rejection, done);
       position = endPosition;
       if (versions.every(take) && isPastRevision(endPosition, page.revision)) page.end();
-      pace(proceed, query.bytesMax);
+      throttle(proceed, query.bytesMax);
     });
   };
-  pace(proceed, 0);
+  throttle(proceed, 0);
 }
 
 /** Whether the position is at or past the end of `revision`. */

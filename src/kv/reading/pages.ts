@@ -43,12 +43,12 @@ export const sliceKeysMax = 512;
 export function readPage(
   source: ScanSource,
   query: RangeQuery,
-  pace: Throttle,
+  throttle: Throttle,
   done: (error: Error | undefined, page: RangePage) => void,
 ): void {
   const page = new RangePageBuilder(source, query);
-  scan(source, page.buildScanPlan(pace), page.visit, (error) => {
-    if (wasCompactedDuringRead(query, error)) readPage(source, query, pace, done);
+  scan(source, page.buildScanPlan(throttle), page.visit, (error) => {
+    if (wasCompactedDuringRead(query, error)) readPage(source, query, throttle, done);
     else done(error, page.toResponse(error));
   });
 }

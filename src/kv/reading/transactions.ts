@@ -193,10 +193,15 @@ class StepResultReader {
   /** The number of keys that the steps so far have changed, which is the position of the next one. */
   private changedCount = 0;
 
-  constructor(before: Revision, after: Revision, reader: TransactionReader, verifiesDeletes = false) {
+  constructor(
+    previousRevision: Revision,
+    commitRevision: Revision,
+    reader: TransactionReader,
+    verifiesDeletes = false,
+  ) {
     this.verifiesDeletes = verifiesDeletes;
-    this.previousRevision = before;
-    this.commitRevision = after;
+    this.previousRevision = previousRevision;
+    this.commitRevision = commitRevision;
     this.reader = reader;
   }
 

@@ -28,12 +28,12 @@ export class AccessService {
 
   constructor(
     currentGate: () => AccessGate | undefined,
-    marker: AccessControlMarker,
+    accessMarker: AccessControlMarker,
     runGuarded: ErrorBoundary,
     clock: Clock,
   ) {
     this.currentGate = currentGate;
-    this.accessMarker = marker;
+    this.accessMarker = accessMarker;
     this.runGuarded = runGuarded;
     const table = () => currentGate()?.authorizer.table;
     this.connectionLimiter = new UserCountLimiter('connections', table);

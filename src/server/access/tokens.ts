@@ -75,15 +75,15 @@ export class TokenAuthenticator {
     });
   }
 
-  /** Calls `ended` once when the principal's token stops being valid. Returns a function that cancels this. */
-  watchToken(principal: Principal, ended: () => void): () => void {
+  /** Calls `onEnded` once when the principal's token stops being valid. Returns a function that cancels this. */
+  watchToken(principal: Principal, onEnded: () => void): () => void {
     const { tokenId } = principal;
     if (tokenId === undefined) return () => undefined;
     const holders = this.watchersByTokenId.get(tokenId) ?? { principal, endCallbacks: new Set() };
     this.watchersByTokenId.set(tokenId, holders);
-    holders.endCallbacks.add(ended);
+    holders.endCallbacks.add(onEnded);
     return () => {
-      holders.endCallbacks.delete(ended);
+      holders.endCallbacks.delete(onEnded);
       if (holders.endCallbacks.size === 0 && this.watchersByTokenId.get(tokenId) === holders)
         this.watchersByTokenId.delete(tokenId);
     };
@@ -98,7 +98,7 @@ export class TokenAuthenticator {
     const holders = this.watchersByTokenId.get(tokenId);
     if (holders === undefined || this.options.authorizer.hasValidToken(holders.principal)) return;
     this.watchersByTokenId.delete(tokenId);
-    for (const ended of [...holders.endCallbacks]) ended();
+    for (const onEnded of [...holders.endCallbacks]) onEnded();
   }
 
   private authenticateJwt(jwts: JwtAuthenticator, text: string, address: string, done: AuthenticateCallback): void {

@@ -24,8 +24,8 @@ export class UserCountLimiter {
    */
   private readonly countsByUser = new Map<string | undefined, number>();
 
-  constructor(limit: 'connections' | 'streams', table: AccessTableGetter) {
-    this.limitName = limit;
+  constructor(limitName: 'connections' | 'streams', table: AccessTableGetter) {
+    this.limitName = limitName;
     this.table = table;
   }
 

@@ -57,8 +57,8 @@ export interface ClientConnectionsOptions {
   readonly tokens: {
     /** Calls `done` once, possibly before it returns. */
     authenticate(token: string, address: string, done: (result: Principal | KvorumError) => void): void;
-    /** Calls `ended` when the principal's token is revoked or expires. Returns a function that cancels this. */
-    watchToken(principal: Principal, ended: () => void): () => void;
+    /** Calls `onEnded` when the principal's token is revoked or expires. Returns a function that cancels this. */
+    watchToken(principal: Principal, onEnded: () => void): () => void;
   };
   /** Default: every principal is a user. */
   readonly classifyClient?: (principal: Principal) => ClientKind;

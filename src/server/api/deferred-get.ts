@@ -37,24 +37,24 @@ export function toHeavyRead(
   isHalted: () => boolean,
 ): HeavyRead {
   const { caller, requestId, deadlineMs, key, revision } = request;
-  const read = (pace: Throttle, deliver: DeferredGet['deliver']): void => {
+  const read = (throttle: Throttle, deliver: DeferredGet['deliver']): void => {
     const known = stateMachine.getCached(key, revision);
     if (known !== undefined) return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
     const query = { ...singleKeyQuery, start: key, end: `${key}\x00`, revision };
-    stateMachine.range(query, (error, page) => deliver(error, page.revision, page.records[0]), pace);
+    stateMachine.range(query, (error, page) => deliver(error, page.revision, page.records[0]), throttle);
   };
   return {
     caller,
     requestId,
     deadlineMs,
-    begin: (pace, ended) => {
+    begin: (throttle, ended) => {
       const deliver: DeferredGet['deliver'] = (error, at, record) => {
         if (!isHalted()) request.deliver(error, at, record);
         ended();
       };
-      // Go through `pace` first. Otherwise the next read would start in the same tick, before this response
+      // Go through `throttle` first. Otherwise the next read would start in the same tick, before this response
       // counts against the send buffer.
-      pace((error) => (error === undefined ? read(pace, deliver) : deliver(error, 0, undefined)), 0);
+      throttle((error) => (error === undefined ? read(throttle, deliver) : deliver(error, 0, undefined)), 0);
     },
     reject: (error) => request.deliver(error, 0, undefined),
   };

@@ -26,13 +26,13 @@ class DelegatedCaller implements Caller {
   readonly supportsSlots: boolean;
   readonly supportsHealth: boolean;
 
-  constructor(link: Caller, { principal, address }: LinkRequester) {
-    this.linkCaller = link;
+  constructor(linkCaller: Caller, { principal, address }: LinkRequester) {
+    this.linkCaller = linkCaller;
     this.principal = principal;
     this.address = address;
-    this.limits = link.limits;
-    this.supportsSlots = link.supportsSlots;
-    this.supportsHealth = link.supportsHealth ?? false;
+    this.limits = linkCaller.limits;
+    this.supportsSlots = linkCaller.supportsSlots;
+    this.supportsHealth = linkCaller.supportsHealth ?? false;
   }
 
   get isGone(): boolean {

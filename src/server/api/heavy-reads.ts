@@ -15,8 +15,8 @@ export interface HeavyRead {
   readonly caller: Caller;
   readonly requestId: number;
   readonly deadlineMs: Millis;
-  /** Starts the read. It calls `pace` between pieces, and `ended` after it has responded. */
-  begin(pace: Throttle, ended: () => void): void;
+  /** Starts the read. It calls `throttle` between pieces, and `onEnded` after it has responded. */
+  begin(throttle: Throttle, onEnded: () => void): void;
   /** Rejects a read that has not started. */
   reject(error: KvorumError): void;
 }
@@ -163,7 +163,7 @@ export class HeavyReads {
       readingBytes = 0;
       this.scheduleSlice();
     };
-    const pace: Throttle = (proceed, bytes) => {
+    const throttle: Throttle = (proceed, bytes) => {
       const begin: DoneCallback = (error) => {
         if (error === undefined) {
           readingBytes = bytes;
@@ -174,7 +174,7 @@ export class HeavyReads {
       this.slices.push({ read, bytes, resume: begin });
       releaseBytes();
     };
-    read.begin(pace, () => {
+    read.begin(throttle, () => {
       releaseBytes();
       queue.runningCount--;
       this.runningCount--;
@@ -202,11 +202,11 @@ export class HeavyReads {
     let at = 0;
     for (let nowMs = startedMs; at < pieces.length && nowMs - startedMs < sliceMs; nowMs = clock.nowMs()) {
       const piece = pieces[at++] as ReadSlice;
-      const why = abortReason(piece.read, nowMs);
+      const error = abortReason(piece.read, nowMs);
       // Only a zero-byte piece may overtake pieces that wait for the byte budget, so none starves.
       const isNext = piece.bytes === 0 || (kept.length === 0 && this.fitsBudget(piece.bytes));
-      if (why === undefined && !isNext) kept.push(piece);
-      else piece.resume(why);
+      if (error === undefined && !isNext) kept.push(piece);
+      else piece.resume(error);
     }
     const left = pieces.slice(at);
     this.slices = [...kept, ...left, ...this.slices];
@@ -267,8 +267,8 @@ function abortReason({ caller, requestId, deadlineMs }: HeavyRead, nowMs: Millis
   return nowMs >= deadlineMs ? deadlineError(caller) : undefined;
 }
 
-function deadlineError({ writableBytes: freeBytes }: Caller): KvorumError {
-  return freeBytes > 0 ? timeoutError : slowReaderError;
+function deadlineError({ writableBytes }: Caller): KvorumError {
+  return writableBytes > 0 ? timeoutError : slowReaderError;
 }
 
 function rejectQueueFull(read: HeavyRead, max: number, where: string): void {

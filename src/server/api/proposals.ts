@@ -59,11 +59,11 @@ export class Proposals {
   private commandBytes = 0;
   private growthBytes = 0;
 
-  /** `principalLevel` is the first format level at which commands carry their principal. */
-  constructor(limits: ProposalLimits, principalLevel: number, observer?: ProposalObserver) {
+  /** `principalFormatLevel` is the first format level at which commands carry their principal. */
+  constructor(limits: ProposalLimits, principalFormatLevel: number, observer?: ProposalObserver) {
     this.observer = observer;
     this.limits = limits;
-    this.principalFormatLevel = principalLevel;
+    this.principalFormatLevel = principalFormatLevel;
   }
 
   get pendingCommandCount(): number {

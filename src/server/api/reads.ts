@@ -478,8 +478,8 @@ export class Reads {
       caller,
       requestId: frame.requestId,
       deadlineMs,
-      begin: (pace, ended) =>
-        pace((error) => {
+      begin: (throttle, ended) =>
+        throttle((error) => {
           if (this.isHalted) return ended();
           if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
           else this.finishOrWait(read, () => buildResponse(this.leaseState, caller.principal));
@@ -525,7 +525,7 @@ export class Reads {
     return record;
   }
 
-  /** Schedules a single-key read for which `readNow` returned `'heavy'`. */
+  /** Schedules a single-key read for which `tryReadSync` returned `'heavy'`. */
   readDeferred(request: DeferredGet): void {
     this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.isHalted));
   }
@@ -576,8 +576,8 @@ export class Reads {
       caller: read.caller,
       requestId: frame.requestId,
       deadlineMs: read.deadlineMs,
-      begin: (pace, ended) =>
-        runScan(this.options.stateMachine, frame, pace, (error, response) => {
+      begin: (throttle, ended) =>
+        runScan(this.options.stateMachine, frame, throttle, (error, response) => {
           if (!this.isHalted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
           ended();
         }),

@@ -14,7 +14,7 @@ export type ScanResponse = RangeResponse | CountResponse | ChangesResponse;
 export function runScan(
   stateMachine: StateMachine,
   frame: ScanRequest,
-  pace: Throttle,
+  throttle: Throttle,
   done: (error: Error | undefined, response: ScanResponse) => void,
 ): void {
   const { requestId, revision } = frame;
@@ -24,7 +24,7 @@ export function runScan(
       const { start, end } = frame;
       const deliver = (error: Error | undefined, found: { revision: number; count: number }): void =>
         done(error, { kind: 'counted', requestId, revision: found.revision, count: found.count });
-      stateMachine.count({ start, end, revision }, deliver, pace);
+      stateMachine.count({ start, end, revision }, deliver, throttle);
       return;
     }
     case 'range': {
@@ -32,7 +32,7 @@ export function runScan(
       stateMachine.range(
         { start, end, revision, limit, reverse, keysOnly, pageRecordsMax, pageBytesMax },
         (error, page) => done(error, { kind: 'page', requestId, ...page }),
-        pace,
+        throttle,
       );
       return;
     }
@@ -41,7 +41,7 @@ export function runScan(
       stateMachine.keyHistory(
         { key, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
         (error, page) => done(error, { kind: 'changesResponse', requestId, ...page }),
-        pace,
+        throttle,
       );
       return;
     }
@@ -51,7 +51,7 @@ export function runScan(
       stateMachine.changes(
         { start, end, after, revision, limit: Math.min(limit, pageRecordsMax), bytesMax: pageBytesMax },
         (error, page) => done(error, { kind: 'changesResponse', requestId, ...page }),
-        pace,
+        throttle,
       );
       return;
     }

@@ -91,12 +91,12 @@ class Stream implements StreamSink {
   isQueued = false;
   private readonly onChanged: (stream: Stream) => void;
 
-  constructor(frame: OpenStream, reader: CallerStreams, changed: (stream: Stream) => void) {
+  constructor(frame: OpenStream, callerStreams: CallerStreams, onChanged: (stream: Stream) => void) {
     this.id = frame.requestId;
     this.topic = frame.topic;
-    this.callerStreams = reader;
+    this.callerStreams = callerStreams;
     this.creditBytes = frame.creditBytes;
-    this.onChanged = changed;
+    this.onChanged = onChanged;
   }
 
   /** Whether a frame may be ready to send. */

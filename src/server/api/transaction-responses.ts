@@ -122,7 +122,7 @@ export class TransactionResponses {
       deliver(undefined, first.value);
       return;
     }
-    const begin = (pace: Throttle, ended: () => void): void => {
+    const begin = (throttle: Throttle, ended: () => void): void => {
       const end = (error: Error | undefined, result?: T): void => {
         if (!this.options.isHalted()) deliver(error, result);
         ended();
@@ -149,7 +149,7 @@ export class TransactionResponses {
             }
             advance(next);
           },
-          pace,
+          throttle,
         );
       };
       advance(first);

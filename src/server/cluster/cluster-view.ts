@@ -100,11 +100,11 @@ export class ClusterView {
     members: readonly Member[],
     name: string = nodeId,
     clientProxies?: ReadonlyMap<string, string>,
-    edits = noEdits,
+    addressEdits = noEdits,
   ) {
     this.clientProxies = clientProxies;
-    this.addressEdits = edits;
-    this.addressState = edits.state;
+    this.addressEdits = addressEdits;
+    this.addressState = addressEdits.state;
     this.nodeId = nodeId;
     this.name = name;
     const listed = this.resolveListedMembers(members);

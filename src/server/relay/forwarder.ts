@@ -153,8 +153,8 @@ export class Forwarder {
   }
 
   private findRejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
-    const obstacle = this.unavailableReason(peer);
-    if (obstacle !== undefined) return { code: 'UNAVAILABLE', message: obstacle };
+    const reason = this.unavailableReason(peer);
+    if (reason !== undefined) return { code: 'UNAVAILABLE', message: reason };
     const { requestsMax, bytesMax } = forwarderLimits;
     // Requests that have already failed may still be queued.
     const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.queuedBytes ?? 0);

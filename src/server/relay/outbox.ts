@@ -23,12 +23,12 @@ export class ForwardingOutbox {
   private readonly timers: Timers;
   private readonly onDrained: () => void;
 
-  /** `drained` is called when a queue that was blocked has become shorter. */
-  constructor(peer: NodeId, links: ForwardingLinks, timers: Timers, drained: () => void = () => undefined) {
+  /** `onDrained` is called when a queue that was blocked has become shorter. */
+  constructor(peer: NodeId, links: ForwardingLinks, timers: Timers, onDrained: () => void = () => undefined) {
     this.peer = peer;
     this.links = links;
     this.timers = timers;
-    this.onDrained = drained;
+    this.onDrained = onDrained;
   }
 
   send(frame: RelayFrame): void {

@@ -64,10 +64,10 @@ export class HealthMonitor {
   private readonly unreachablePeers = new Map<NodeId, UnreachablePeer>();
   private lastNoLeaderReport = { reason: '', atMs: -Infinity };
 
-  /** `noLeaderChanged` passes the new explanation on to clients. */
-  constructor(context: HealthMonitorContext, noLeaderChanged: (description: string) => void) {
+  /** `onNoLeaderReasonChanged` passes the new explanation on to clients. */
+  constructor(context: HealthMonitorContext, onNoLeaderReasonChanged: (description: string) => void) {
     this.context = context;
-    this.onNoLeaderReasonChanged = noLeaderChanged;
+    this.onNoLeaderReasonChanged = onNoLeaderReasonChanged;
   }
 
   /** The current warnings. Empty if the member is healthy. */

@@ -27,11 +27,11 @@ export class HistoryPins {
   private readonly usageByPinnedView = new Map<PinnedView, PinUsage>();
   private gcDelayedSinceMs: Millis | undefined;
 
-  /** `unpinned` is called when the last pin has ended. */
-  constructor(store: OrderedStore, clock: Clock, unpinned: () => void) {
+  /** `onUnpinned` is called when the last pin has ended. */
+  constructor(store: OrderedStore, clock: Clock, onUnpinned: () => void) {
     this.store = store;
     this.clock = clock;
-    this.onUnpinned = unpinned;
+    this.onUnpinned = onUnpinned;
   }
 
   get isPinned(): boolean {

@@ -26,12 +26,12 @@ export class RepairCatchUp {
   private isCaughtUp = false;
 
   /**
-   * `firstRequestId` is random, so that responses meant for an earlier process are ignored. `caughtUp` must
+   * `firstRequestId` is random, so that responses meant for an earlier process are ignored. `onCaughtUp` must
    * durably record that the log is complete before it returns.
    */
-  constructor(context: RepairCatchUpContext, firstRequestId: number, caughtUp: () => void) {
+  constructor(context: RepairCatchUpContext, firstRequestId: number, onCaughtUp: () => void) {
     this.context = context;
-    this.onCaughtUp = caughtUp;
+    this.onCaughtUp = onCaughtUp;
     this.lastRequestId = firstRepairRequestId + firstRequestId;
   }
 

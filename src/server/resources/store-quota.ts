@@ -60,10 +60,10 @@ export class StoreQuota {
   private isMeasuring = false;
   private isHalted = false;
 
-  /** `measured` is called when a scan has found the size, which should then be saved. */
-  constructor(context: StoreQuotaContext, measured: () => void) {
+  /** `onMeasured` is called when a scan has found the size, which should then be saved. */
+  constructor(context: StoreQuotaContext, onMeasured: () => void) {
     this.context = context;
-    this.onMeasured = measured;
+    this.onMeasured = onMeasured;
   }
 
   /** `undefined` if there is no quota, or the data has not been measured yet. */
@@ -182,11 +182,11 @@ export class StoreQuota {
     if (this.isMeasuring) return;
     this.isMeasuring = true;
     const { env, stateMachine } = this.context;
-    const pace: Throttle = (proceed) =>
+    const throttle: Throttle = (proceed) =>
       void env.timers.set(measurePauseMs, () =>
         proceed(this.isHalted ? new KvorumError('ABORTED', 'the replica has stopped') : undefined),
       );
-    stateMachine.measureDataSize(pace, (error) => {
+    stateMachine.measureDataSize(throttle, (error) => {
       // After any other error, such as a compaction during the scan, the next check starts again.
       this.isMeasuring = false;
       if (this.isHalted) return;

@@ -34,13 +34,13 @@ export function createNodeScrubber(options: NodeScrubberOptions): { scrubber: Sc
     config: config.scrub,
     random: Math.random,
     storageGeneration: () => (node().currentWal === undefined ? undefined : node().storageGeneration),
-    verify: async (pace) => {
+    verify: async (throttle) => {
       const { storeName, raft, currentWal, storageCalls } = node();
       const log = {
         raft: assertDefined(raft, 'the core of a running member'),
         wal: assertDefined(currentWal, 'its log'),
       };
-      const corruption = await verifyData({ dataDirectory, storeName, storageCalls, ...log }, pace);
+      const corruption = await verifyData({ dataDirectory, storeName, storageCalls, ...log }, throttle);
       if (corruption === undefined) pendingRepair.onCleanScrub();
       return corruption;
     },

@@ -35,7 +35,7 @@ export interface ScrubberOptions {
   /** Changes when the store and the log are replaced; `undefined` while the node is not a running member. */
   storageGeneration(): number | undefined;
   /** Runs `verifyData` on the store and the log in use. */
-  verify(pace: Throttle): Promise<KvorumError | undefined>;
+  verify(throttle: Throttle): Promise<KvorumError | undefined>;
   /** Receives the corruption. No further scrub is scheduled until `resume`. */
   fail(error: KvorumError): void;
 }
@@ -53,8 +53,8 @@ class Subscriber {
   readonly sink: StreamSink;
   private pendingReport: ScrubReport | undefined;
 
-  constructor(out: StreamSink) {
-    this.sink = out;
+  constructor(sink: StreamSink) {
+    this.sink = sink;
   }
 
   send(report: ScrubReport): void {

@@ -67,7 +67,7 @@ function findRecordProblem(key: ByteString, value: Uint8Array): string | undefin
   return kind === undefined || hasValidChecksum(value) ? undefined : checksumError(key).message;
 }
 
-async function verifyLog({ raft, wal }: ScrubTarget, pace: Throttle): Promise<KvorumError | undefined> {
+async function verifyLog({ raft, wal }: ScrubTarget, throttle: Throttle): Promise<KvorumError | undefined> {
   const { lastIndex } = raft;
   for (let firstIndex = raft.baseIndex + 1; firstIndex <= lastIndex;) {
     const request = { firstIndex, lastIndex, bytesMax: logSliceBytes };
@@ -80,7 +80,7 @@ async function verifyLog({ raft, wal }: ScrubTarget, pace: Throttle): Promise<Kv
     // `firstIndex` meanwhile.
     if (entries.length === 0 && firstIndex > raft.baseIndex) break;
     firstIndex = Math.max(firstIndex + entries.length, raft.baseIndex + 1);
-    await pace(
+    await throttle(
       entries.reduce((bytes, { payload }) => bytes + payload.length, 0),
       0,
     );

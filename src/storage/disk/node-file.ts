@@ -49,12 +49,12 @@ export class NodeFile implements DiskFile {
   private readonly syscalls: WriteSyscalls;
   private readonly ioTracker: PendingIoTracker;
 
-  constructor(path: string, descriptor: number, syscalls: WriteSyscalls, usage: PendingIoTracker) {
+  constructor(path: string, descriptor: number, syscalls: WriteSyscalls, ioTracker: PendingIoTracker) {
     this.path = path;
     this.descriptor = descriptor;
     this.syscalls = syscalls;
-    this.ioTracker = usage;
-    usage.files.add(this);
+    this.ioTracker = ioTracker;
+    ioTracker.files.add(this);
   }
 
   sizeSync(): number {

@@ -140,9 +140,9 @@ class TrackedFile implements DiskFile {
   private readonly offsets: SyncOffsets;
   private isClosed = false;
 
-  constructor(file: DiskFile, note: SyncOffsets) {
+  constructor(file: DiskFile, offsets: SyncOffsets) {
     this.file = file;
-    this.offsets = note;
+    this.offsets = offsets;
   }
 
   get path(): string {

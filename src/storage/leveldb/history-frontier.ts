@@ -19,8 +19,8 @@ const highWaterMarkKey = 'V';
 export class HistoryHighWaterMark {
   private highestKey: ByteString;
 
-  private constructor(highest: ByteString) {
-    this.highestKey = highest;
+  private constructor(highestKey: ByteString) {
+    this.highestKey = highestKey;
   }
 
   /**

@@ -246,7 +246,7 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
   let end = last;
   for (let probes = 0; high - low > 1n; probes++) {
     if (probes % probesPerSizeCheck === 0 && (await sizeThrough(end)) <= compactionSliceBytesMax) break;
-    const middle = roundestBetween(low, high);
+    const middle = splitPointBetween(low, high);
     const bytes = await sizeThrough(numberToKey(middle));
     if (bytes < compactionSliceBytesMax / 2) {
       low = middle;
@@ -260,7 +260,7 @@ async function findSliceEnd(database: Database, start: ByteString, last: ByteStr
 }
 
 /** The number strictly between `low` and `high` with the most trailing zero bits, which makes the shortest key. */
-function roundestBetween(low: bigint, high: bigint): bigint {
+function splitPointBetween(low: bigint, high: bigint): bigint {
   const highest = high - 1n;
   const zeroBits = BigInt((low ^ highest).toString(2).length - 1);
   return (highest >> zeroBits) << zeroBits;

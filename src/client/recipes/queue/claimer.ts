@@ -181,7 +181,7 @@ export class Claimer {
     const { prefix } = this.#keys;
     const watch = this.#kv.watch({ prefix, startAfter: view.revision, keysOnly: true, readFrom: 'leader' });
     let isOverdue = false;
-    const alarm = engine.createTimer(() => {
+    const timer = engine.createTimer(() => {
       isOverdue = true;
       watch.close();
     });
@@ -189,8 +189,8 @@ export class Claimer {
       for (let ahead = view.earlierWaiterItemCounts.size; ; ahead = view.earlierWaiterItemCounts.size) {
         // A client with more clients ahead of it waits longer, so that the waiting clients do not all
         // overtake at once.
-        if (view.unclaimedCount === 0) alarm.clear();
-        else if (!alarm.isSet) alarm.set(engine.nowMs() + earlierWaiterTimeoutMs * Math.log2(1 + ahead));
+        if (view.unclaimedCount === 0) timer.clear();
+        else if (!timer.isSet) timer.set(engine.nowMs() + earlierWaiterTimeoutMs * Math.log2(1 + ahead));
         const batch = await round.waitScope.race(nextOrStall(engine, watch));
         if (batch === undefined && isOverdue) return 'overdue';
         if (batch === undefined) throw new KvorumError('CLOSED', 'the client was closed');
@@ -198,10 +198,10 @@ export class Claimer {
         for (const event of batch.events) view.apply(event);
         if (batch.events.some(({ kind, keyText }) => kind === 'delete' && keyText === key)) return 'overtaken';
         if (!batch.more && view.unclaimedCount > view.reservedForEarlierWaitersCount) return 'ready';
-        if (view.earlierWaiterItemCounts.size < ahead) alarm.clear();
+        if (view.earlierWaiterItemCounts.size < ahead) timer.clear();
       }
     } finally {
-      alarm.clear();
+      timer.clear();
       watch.close();
     }
   }

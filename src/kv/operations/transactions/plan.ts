@@ -111,11 +111,11 @@ export class TransactionPlan implements Prefetch {
     state: { readonly revision: Revision; readonly compactedRevision: Revision },
     operation: TransactionOperation,
     principal: PrincipalName | undefined,
-    count: TransactionKeyCounter,
+    keyCounter: TransactionKeyCounter,
     bulkLimits: BulkLimits,
   ) {
     this.bulkLimits = bulkLimits;
-    this.keyCounter = count;
+    this.keyCounter = keyCounter;
     this.memtables = memtables;
     this.leases = leases;
     this.principal = principal;
