@@ -9,6 +9,7 @@ import type { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { streamsMax } from '../../src/client/engine/limits.js';
 import type { ReadFrom } from '../../src/client/engine/requests.js';
+import { connectionGrowthBytesMax, StreamWindow } from '../../src/client/engine/stream-window.js';
 import type { StreamHandle, StreamReader } from '../../src/client/engine/streams.js';
 import { decodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
@@ -149,6 +150,77 @@ test('frames arrive in order and the end after them; nothing is sent beyond the 
   reader.handle?.close();
   harness.world.run(20);
   expect(reader.ends).toHaveLength(1);
+});
+
+describe('a window that may grow', () => {
+  const request = { topic: 'numbers', argument: new Uint8Array([1]), creditBytes: 100, creditBytesMax: 3_000 };
+
+  /** A stream of 2,000 frames of 10 bytes from a node that is 100 ms away. */
+  function openDistant(): { harness: Harness; reader: Reader } {
+    const harness = new Harness();
+    harness.world.latencyMs = () => 50;
+    harness.world.run(1_000);
+    serve(harness, Array<number>(2_000).fill(10));
+    const reader = new Reader();
+    reader.handle = harness.engine.openStream(request, reader);
+    return { harness, reader };
+  }
+
+  test('takes a reader that keeps up to its limit within a few round trips', () => {
+    const { harness, reader } = openDistant();
+    reader.onData = ({ length }) => reader.consume(length);
+    harness.world.run(800);
+    expect(reader.payloads.length).toBeGreaterThan(900);
+    reader.onData = () => undefined;
+    harness.world.run(1_000);
+    expect(reader.heldBytes).toBeGreaterThan(1_500);
+    expect(reader.heldBytes).toBeLessThan(3_000 + 10);
+  });
+
+  test('stays small for a slow reader', () => {
+    const { harness, reader } = openDistant();
+    for (let i = 0; i < 100; i++) {
+      harness.world.run(50);
+      reader.consume(Math.min(10, reader.heldBytes));
+    }
+    expect(reader.payloads.length).toBeGreaterThan(90);
+    expect(reader.heldBytesMax).toBe(100);
+  });
+
+  test('shrinks with the rate, and shares a limit with the other streams of its connection', () => {
+    let nowMs = 0;
+    const context = { clock: { nowMs: () => nowMs }, roundTripMs: () => 100, spareBytes: 1_000 };
+    const [first, second] = [new StreamWindow(context, 100, 3_000), new StreamWindow(context, 100, 3_000)];
+    nowMs = 100;
+    first.onFrame();
+    second.onFrame();
+    const consumeAfter = (window: StreamWindow, ms: number): number => {
+      nowMs += ms;
+      const { bytes } = window;
+      const creditBytes = window.creditFor(bytes);
+      expect(creditBytes).toBe(window.bytes);
+      return creditBytes;
+    };
+    expect([0, 100, 100, 300, 10_000].map((ms) => consumeAfter(first, ms))).toEqual([300, 900, 1_100, 1_100, 550]);
+    expect([0, 100, 100].map((ms) => consumeAfter(second, ms))).toEqual([100, 300, 650]);
+    first.release();
+    expect(consumeAfter(second, 100)).toBe(1_100);
+  });
+
+  test('leaves its growth to later streams when it is closed', () => {
+    const { harness } = openDistant();
+    const frameBytes = 1_000_000;
+    const creditBytesMax = wireLimits.streamCreditBytesMax;
+    const sources = serve(harness, []);
+    for (let i = 0; i <= connectionGrowthBytesMax / (2 * frameBytes); i++) {
+      serve(harness, [frameBytes], sources);
+      const reader = new Reader();
+      reader.onData = ({ length }) => reader.consume(length);
+      reader.handle = harness.engine.openStream({ ...request, creditBytes: frameBytes, creditBytesMax }, reader);
+      harness.world.run(300);
+      expect([...sources.values()].at(-1)?.credits[0]).toBeGreaterThan(2.9 * frameBytes);
+    }
+  });
 });
 
 test('the end of a stream carries the code and message of the node', () => {

@@ -20,6 +20,8 @@ import { defineInspectFields } from '../printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
 const flowControlWindowBytes = 1_048_576;
+/** The size to which the window can grow while the reader keeps up with a distant node. */
+const flowControlWindowBytesMax = 16 * 1_048_576;
 const retryMsMax = 500;
 
 /** Resolves when the first bytes have arrived. Rejects as `Kvorum.backup` does. */
@@ -141,6 +143,7 @@ class BackupDownload implements Backup {
         topic: backupTopic,
         argument: encodedArgument,
         creditBytes: flowControlWindowBytes,
+        creditBytesMax: flowControlWindowBytesMax,
         prefersFollower: true,
         avoidedNodes,
       },

@@ -137,6 +137,8 @@ export class Connection implements LinkOwner, RequestConnection {
       markTransmitted: (request, nowMs) => this.markTransmitted(request, nowMs),
     });
     this.streams = new StreamTable({
+      clock: context.env.clock,
+      roundTripMs: () => this.latencyMs,
       nextRequestId: () => context.nextRequestId(),
       send: (frame) => {
         // Drop frames that streams send while they are being ended after a lost link.

@@ -4,6 +4,7 @@
 // drops the connection. A reader is never called after its stream is closed or has ended.
 
 import { assert, assertNever } from '../../base/assert.js';
+import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { wireLimits } from '../../wire/limits.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
@@ -11,6 +12,7 @@ import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { streamsMax } from './limits.js';
 import type { ReadFrom } from './requests.js';
 import { errorFromResponse } from './retry-policy.js';
+import { connectionGrowthBytesMax, StreamWindow, type WindowContext } from './stream-window.js';
 
 export interface StreamRequest {
   /** The kind of stream; ASCII. */
@@ -19,6 +21,8 @@ export interface StreamRequest {
   readonly argument: Uint8Array;
   /** The window: 1 .. `wireLimits.streamCreditBytesMax`. */
   readonly creditBytes: number;
+  /** The window may grow to this size on a long link, at most `wireLimits.streamCreditBytesMax`. Default: it is fixed. */
+  readonly creditBytesMax?: number;
   /** Default `nearest`. */
   readonly readFrom?: ReadFrom;
   /** Prefer a follower, to reduce the leader's load. */
@@ -50,7 +54,7 @@ type SendFrame = (frame: OutgoingFrame) => void;
 class Stream implements StreamHandle {
   readonly streamId: number;
   readonly nodeId: string | undefined;
-  private readonly windowBytes: number;
+  private readonly window: StreamWindow;
   private readonly reader: StreamReader;
   private readonly send: SendFrame;
   private readonly onEnded: () => void;
@@ -66,15 +70,15 @@ class Stream implements StreamHandle {
   constructor(
     streamId: number,
     nodeId: string | undefined,
-    { creditBytes }: StreamRequest,
+    window: StreamWindow,
     reader: StreamReader,
     send: SendFrame,
     onEnded: () => void,
   ) {
     this.streamId = streamId;
     this.nodeId = nodeId;
-    this.windowBytes = creditBytes;
-    this.creditBytes = creditBytes;
+    this.window = window;
+    this.creditBytes = window.bytes;
     this.reader = reader;
     this.send = send;
     this.onEnded = onEnded;
@@ -86,7 +90,8 @@ class Stream implements StreamHandle {
     assert(isPossible, `a stream's reader consumed ${bytes} of ${this.unconsumedBytes} bytes`);
     this.unconsumedBytes -= bytes;
     this.unreturnedCreditBytes += bytes;
-    if (this.unreturnedCreditBytes < this.windowBytes / 2) return;
+    if (this.unreturnedCreditBytes < this.window.bytes / 2) return;
+    this.unreturnedCreditBytes = this.window.creditFor(this.unreturnedCreditBytes);
     while (this.unreturnedCreditBytes > 0) {
       const given = Math.min(this.unreturnedCreditBytes, wireLimits.streamCreditBytesMax);
       this.unreturnedCreditBytes -= given;
@@ -111,6 +116,7 @@ class Stream implements StreamHandle {
       const message = `frame ${sequence} of stream ${this.streamId} exceeds the stream's flow-control credit`;
       throw new KvorumError('PROTOCOL', message);
     }
+    this.window.onFrame();
     this.nextSequence++;
     this.creditBytes -= payload.length;
     this.unconsumedBytes += payload.length;
@@ -126,12 +132,16 @@ class Stream implements StreamHandle {
 }
 
 export interface StreamTableCallbacks {
+  readonly clock: Pick<Clock, 'nowMs'>;
+  /** An upper bound of the connection's round trip. */
+  roundTripMs(): number;
   nextRequestId(): number;
   send(frame: OutgoingFrame): void;
 }
 
 export class StreamTable {
   private readonly callbacks: StreamTableCallbacks;
+  private readonly windowContext: WindowContext;
   /** At most `streamsMax`. */
   private readonly streamsById = new Map<number, Stream>();
   /** The ids of all streams opened on this link lie between `firstStreamId` and `lastStreamId`. */
@@ -140,6 +150,8 @@ export class StreamTable {
 
   constructor(callbacks: StreamTableCallbacks) {
     this.callbacks = callbacks;
+    const roundTripMs = (): number => callbacks.roundTripMs();
+    this.windowContext = { clock: callbacks.clock, roundTripMs, spareBytes: connectionGrowthBytesMax };
   }
 
   get size(): number {
@@ -154,9 +166,13 @@ export class StreamTable {
   add(request: StreamRequest, reader: StreamReader, nodeId: string | undefined): StreamHandle {
     assert(this.hasCapacity, `more than ${streamsMax} streams on one connection`);
     const requestId = this.callbacks.nextRequestId();
-    const { topic, argument, creditBytes } = request;
+    const { topic, argument, creditBytes, creditBytesMax = creditBytes } = request;
     const send: SendFrame = (frame) => this.callbacks.send(frame);
-    const stream = new Stream(requestId, nodeId, request, reader, send, () => this.streamsById.delete(requestId));
+    const window = new StreamWindow(this.windowContext, creditBytes, creditBytesMax);
+    const stream = new Stream(requestId, nodeId, window, reader, send, () => {
+      this.streamsById.delete(requestId);
+      window.release();
+    });
     this.firstStreamId = Math.min(this.firstStreamId, requestId);
     this.lastStreamId = requestId;
     this.streamsById.set(requestId, stream);

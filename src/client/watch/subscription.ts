@@ -49,6 +49,8 @@ export interface SubscriptionSink {
 
 /** Bytes of changes that may be in flight or unread; a single larger change is allowed. */
 export const watchWindowBytes = 262_144;
+/** The size to which the window can grow while the reader keeps up with a distant node. */
+export const watchWindowBytesMax: number = 8 * 1_048_576;
 /** The watch moves to another node after this much silence. */
 const idleTimeoutMs = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
@@ -157,7 +159,7 @@ export class Subscription {
     const { readFrom } = this.query;
     const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom } as const;
     const stream = this.engine.openStream(
-      { ...wanted, prefersFollower: true, avoidedNodes: this.avoidedNodes },
+      { ...wanted, creditBytesMax: watchWindowBytesMax, prefersFollower: true, avoidedNodes: this.avoidedNodes },
       {
         data: (payload) => {
           if (this.stream === stream) this.receive(payload, stream);

@@ -164,7 +164,8 @@ export class Watcher {
       sleepRandom: (msMin, msMax, done) => engine.sleepRandom(msMin, msMax, done),
       observeRevision: (revision) => engine.observeRevision(revision),
       openStream: (request, reader) => {
-        const window = { ...request, creditBytes: this.plan.windowBytes };
+        const { windowBytes } = this.plan;
+        const window = { ...request, creditBytes: windowBytes, creditBytesMax: windowBytes };
         const stream = engine.openStream(window, this.withRejectionRecording(reader));
         const { nodeId } = stream;
         if (nodeId !== undefined) {
