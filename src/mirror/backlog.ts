@@ -66,6 +66,11 @@ export class Backlog {
     return this.completeRevisionCount > 0 && this.bytes > backlogBytesMax;
   }
 
+  /** Whether the next step is so large that waiting for more changes to merge into it would gain little. */
+  get hasLargeStep(): boolean {
+    return this.completeRevisionCount > 0 && this.bytes > batchBytesMax / 2;
+  }
+
   /** When the oldest buffered change arrived. */
   get oldestArrivalMs(): number | undefined {
     return this.revisions[0]?.arrivedMs;

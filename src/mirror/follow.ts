@@ -1,6 +1,6 @@
-// Watches the source after the mirror's initial copy, and replicates each change to the target. One write is
-// in flight at a time, and reading continues meanwhile. If the source has compacted changes that are still
-// needed, the follower fails rather than skip them.
+// Watches the source after the mirror's initial copy, and replicates each change to the target. Changes that
+// arrive during a write are merged into the next one, which is sent early only if it is large. If the source has
+// compacted changes that are still needed, the follower fails rather than skip them.
 
 import type { Kvorum, RangeSelection, Watch, WatchBatch, WatchStatus } from '../client/index.js';
 import { Backlog, type BacklogBatch } from './backlog.js';
@@ -20,6 +20,8 @@ export interface FollowOptions {
    * (record.ts).
    */
   readonly write: (step: BacklogBatch) => Promise<void>;
+  /** Whether `write` may be called while earlier calls are pending. They must end in order. Default: never. */
+  readonly hasCapacity?: () => boolean;
   /** Sees each batch before it is merged into a step. An exception stops the follower. */
   readonly onBatch?: (batch: WatchBatch) => void;
 }
@@ -35,9 +37,8 @@ export class SourceFollower {
   private readonly options: FollowOptions;
   private readonly watch: Watch;
   private readonly backlog = new Backlog();
-  /** Settles when the write in flight ends. Never rejects. */
-  private writeInFlight: Promise<void> = Promise.resolve();
-  private isWriting = false;
+  /** The writes in flight, oldest first. They never reject. */
+  private readonly writesInFlight: Promise<void>[] = [];
   /** The error that stopped further writes. */
   private failure: unknown;
   private mirroredRevision: number;
@@ -75,38 +76,45 @@ export class SourceFollower {
         this.options.onBatch?.(batch);
         this.backlog.add(batch, env.nowMs());
         this.writeNext();
-        while (this.backlog.isFull && this.isWriting) await this.writeInFlight;
+        while (this.backlog.isFull && this.isWriting) await this.writesInFlight[0];
       }
     } finally {
       stopPolling();
       // Write the buffered changes, regardless of why the watch ended.
-      while (this.isWriting) await this.writeInFlight;
+      while (this.isWriting) await this.writesInFlight[0];
     }
     if (this.failure !== undefined) throw this.failure;
   }
 
+  private get isWriting(): boolean {
+    return this.writesInFlight.length > 0;
+  }
+
   private writeNext(): void {
-    if (this.isWriting || this.failure !== undefined) return;
-    const step = this.backlog.take();
-    if (step !== undefined) this.write(step);
+    while (this.failure === undefined) {
+      if (this.isWriting && !(this.backlog.hasLargeStep && this.options.hasCapacity?.() === true)) return;
+      const step = this.backlog.take();
+      if (step === undefined) return;
+      this.write(step);
+    }
   }
 
   private write(step: BacklogBatch): void {
     const { env, write, untilRevision } = this.options;
-    this.isWriting = true;
     const done = (): void => {
-      this.isWriting = false;
+      void this.writesInFlight.shift();
       this.mirroredRevision = step.revision;
       this.lastWriteMs = env.nowMs();
       this.peakLagMs = Math.max(this.peakLagMs, this.lastWriteMs - step.arrivedMs);
       if (untilRevision !== undefined && this.mirroredRevision >= untilRevision) this.watch.close();
       this.writeNext();
     };
-    this.writeInFlight = write(step).then(done, (error: unknown) => {
-      this.isWriting = false;
-      this.failure = error;
+    const failed = (error: unknown): void => {
+      void this.writesInFlight.shift();
+      this.failure ??= error;
       this.watch.close();
-    });
+    };
+    this.writesInFlight.push(write(step).then(done, failed));
   }
 
   /** Advances the mirror record when the source's revision has grown but no mirrored key has changed. */

@@ -18,8 +18,9 @@ import {
   targetTookOverError,
   type MirrorRecord,
 } from './record.js';
+import { openSourceScan } from './source-scan.js';
 import { expectNoSourceWrites } from './source-writes.js';
-import { MirrorTarget } from './target.js';
+import { MirrorTarget, pendingStepsMax, type MirrorStep } from './target.js';
 
 export interface MirrorOptions {
   readonly source: Kvorum;
@@ -67,13 +68,15 @@ export class Mirror {
   private readonly target: MirrorTarget;
   /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
+  /** The record of the newest step, which may still be in flight. */
+  private lastSentRecord: MirrorRecord | undefined;
   private follower: SourceFollower | undefined;
   private keysWritten = 0;
 
   constructor(options: MirrorOptions) {
     this.options = options;
     this.retrier = new OutageRetrier(options.env);
-    this.target = new MirrorTarget(options.target, this.retrier, options.signal);
+    this.target = new MirrorTarget(options.target, this.retrier, options.env, options.signal);
   }
 
   /** `undefined` until the mirror has started. */
@@ -232,16 +235,26 @@ export class Mirror {
   }
 
   private async copy(begun: MirrorRecord): Promise<void> {
-    const { source, target, range, signal } = this.options;
-    const { revision, through: after } = begun;
-    const rest = { ...range, after, signal };
-    // Revision 0 is the empty store, and cannot be read.
-    const wanted = revision === 0 ? [] : scanWithRetries(this.retrier, 'source', source, { ...rest, revision });
-    const found = scanWithRetries(this.retrier, 'target', target, rest);
-    for await (const { writes, lastKey } of copyBatches(wanted, found)) {
-      await this.commit(writes, { ...begun, through: lastKey });
+    const { target, range, signal } = this.options;
+    const wanted = await openSourceScan({ ...this.options, retrier: this.retrier }, begun);
+    const copying = { ...begun, revision: wanted.revision };
+    const found = scanWithRetries(this.retrier, 'target', target, { ...range, after: begun.through, signal });
+    const commits: Promise<void>[] = [];
+    try {
+      for await (const { writes, lastKey } of copyBatches(wanted.entries, found)) {
+        const commit = this.commit(writes, { ...copying, through: lastKey });
+        // A failure is thrown below, when this commit is the oldest.
+        commit.catch(() => undefined);
+        commits.push(commit);
+        while (commits.length > 0 && (commits.length > pendingStepsMax || !this.target.hasCapacity))
+          await commits.shift();
+      }
+      await Promise.all(commits);
+    } finally {
+      wanted.close?.();
+      await Promise.allSettled(commits);
     }
-    await this.commit([], { ...begun, phase: 'following', through: undefined });
+    await this.commit([], { ...copying, phase: 'following', through: undefined });
   }
 
   private async follow(untilRevision: number | undefined): Promise<void> {
@@ -257,6 +270,7 @@ export class Mirror {
       env,
       signal,
       write,
+      hasCapacity: () => this.target.hasCapacity,
     });
     await this.follower.run();
   }
@@ -266,26 +280,24 @@ export class Mirror {
    * keeps the previous revision until the last piece, so a mirror that restarts between pieces writes the
    * whole step again.
    */
-  private async writeBatch({ writes, revision }: BacklogBatch): Promise<void> {
-    const before = this.record as MirrorRecord;
+  private writeBatch({ writes, revision }: BacklogBatch): Promise<void> {
+    const before = this.lastSentRecord ?? (this.record as MirrorRecord);
     const isStillPartial = before.partial !== undefined && before.partial > revision;
     const after = { ...before, revision, partial: isStillPartial ? before.partial : undefined };
-    try {
-      await this.commit(writes, after);
-    } catch (error) {
-      if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+    return this.commit(writes, after, () => {
       const pieces = splitIntoTransactions(writes);
-      for (const [at, piece] of pieces.entries()) {
+      return pieces.map((piece, at) => {
         // Each piece stores a distinct mirror record, so that a retry can recognize that this piece was
         // already written.
         const between = { ...before, partial: revision, writer: `${before.writer}/${at}` };
-        await this.commit(piece, at === pieces.length - 1 ? after : between);
-      }
-    }
+        return { writes: piece, record: at === pieces.length - 1 ? after : between };
+      });
+    });
   }
 
-  private async commit(writes: BacklogBatch['writes'], record: MirrorRecord): Promise<void> {
-    await this.target.write(writes, record);
+  private async commit(writes: MirrorStep['writes'], record: MirrorRecord, split?: () => MirrorStep[]): Promise<void> {
+    this.lastSentRecord = record;
+    await this.target.write({ writes, record }, split);
     this.record = record;
     this.keysWritten += writes.length;
   }

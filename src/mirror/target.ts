@@ -1,11 +1,39 @@
 // Writes to a mirror's target. Each step is one transaction, which succeeds only if the mirror record is
 // unchanged since this process last read or wrote it. A retried step is therefore applied once, and if two
 // mirrors run concurrently, the one that loses the race stops.
+//
+// Several steps may be in flight, so that a distant target does not cost a round trip for each. A step that is sent
+// early requires the record of the step before it, so steps are applied in order or not at all.
 
-import { KvorumError, type Kvorum, type TransactionResult, type WriteStep } from '../client/index.js';
-import type { OutageRetrier } from './outages.js';
+import {
+  KvorumError,
+  type CompareOptions,
+  type Kvorum,
+  type TransactionResult,
+  type WriteStep,
+} from '../client/index.js';
+import type { MirrorEnv, OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
+
+export interface MirrorStep {
+  readonly writes: readonly WriteStep[];
+  /** Differs from the record of every other step. */
+  readonly record: MirrorRecord;
+}
+
+interface PendingStep {
+  readonly recordValue: Uint8Array;
+  readonly done: Promise<void>;
+}
+
+/** The limit on steps in flight. They hold about 12 MiB, unless single revisions or values are larger than a step. */
+export const pendingStepsMax = 32;
+/**
+ * Each step that is faster than this allows one more in flight, and each slower one allows one less. On a link of
+ * limited bandwidth, steps would otherwise queue until they time out.
+ */
+const slowStepMs = 1_000;
 
 export class MirrorTarget {
   /** The record's `modRevision` in the target, or 0 if there is no record. */
@@ -14,9 +42,14 @@ export class MirrorTarget {
   lastReadRevision = 0;
   private readonly client: Kvorum;
   private readonly retrier: OutageRetrier;
+  private readonly env: MirrorEnv;
   private readonly signal: AbortSignal;
+  /** The steps in flight, oldest first. */
+  private readonly pendingSteps: PendingStep[] = [];
+  private pendingStepsLimit = 1;
 
-  constructor(client: Kvorum, retrier: OutageRetrier, signal: AbortSignal) {
+  constructor(client: Kvorum, retrier: OutageRetrier, env: MirrorEnv, signal: AbortSignal) {
+    this.env = env;
     this.client = client;
     this.retrier = retrier;
     this.signal = signal;
@@ -31,18 +64,22 @@ export class MirrorTarget {
     return entry?.value;
   }
 
-  /** Atomically applies the writes and stores the record. */
-  async write(writes: readonly WriteStep[], record: MirrorRecord): Promise<void> {
-    const value = encodeRecord(record);
-    const done = await this.commit([...writes, { put: recordKey, value }]);
-    if (done.succeeded) {
-      this.recordModRevision = done.revision;
-      return;
-    }
-    // An earlier attempt of this step may have succeeded, with its response lost.
-    const entry = await this.fetchRecord();
-    if (entry === undefined || Buffer.compare(entry.value, value) !== 0) throw recordChangedError();
-    this.recordModRevision = entry.modRevision;
+  /** Whether another step may be written before the earlier ones have ended. */
+  get hasCapacity(): boolean {
+    return this.pendingSteps.length < this.pendingStepsLimit;
+  }
+
+  /**
+   * Atomically applies the step's writes and stores its record, after all earlier steps. If the step is too large
+   * for a transaction, it writes the pieces that `split` returns, the last of which must have the step's record.
+   * Calls end in the order in which they were made.
+   */
+  write(step: MirrorStep, split?: () => readonly MirrorStep[]): Promise<void> {
+    const previous = this.pendingSteps.at(-1);
+    // A step that has failed stays pending, so that all later ones fail too instead of skipping it.
+    const done = this.writeAfter(previous, step, split).then(() => void this.pendingSteps.shift());
+    this.pendingSteps.push({ recordValue: encodeRecord(step.record), done });
+    return done;
   }
 
   /** Deletes the record, which makes the target an independent cluster. */
@@ -61,15 +98,81 @@ export class MirrorTarget {
     return deletion.revision >= record.revision + revisionMarginMin ? record : undefined;
   }
 
-  private commit(success: readonly WriteStep[]): Promise<TransactionResult> {
-    const { recordModRevision: modRevision, signal } = this;
-    const transaction = { compare: [{ key: recordKey, modRevision }], success };
-    return this.retrier.retry('target', () => this.client.txn(transaction, { signal }));
+  private async writeAfter(
+    previous: PendingStep | undefined,
+    step: MirrorStep,
+    split: (() => readonly MirrorStep[]) | undefined,
+  ): Promise<void> {
+    const startedMs = this.env.nowMs();
+    const isWritten = previous !== undefined && (await this.tryWriteEarly(previous, step));
+    if (!isWritten) {
+      try {
+        await this.writeNext(step);
+      } catch (error) {
+        if (split === undefined || !KvorumError.is(error, 'TOO_LARGE')) throw error;
+        for (const piece of split()) await this.writeNext(piece);
+      }
+    }
+    if (previous !== undefined && !isWritten) return;
+    const change = this.env.nowMs() - startedMs < slowStepMs ? 1 : -1;
+    this.pendingStepsLimit = Math.max(1, Math.min(pendingStepsMax, this.pendingStepsLimit + change));
+  }
+
+  /**
+   * Sends a step while the previous one is in flight, on the condition that the target has the previous record by
+   * then. Waits for both, and returns whether this step was written. Rejects if the previous one failed.
+   */
+  private async tryWriteEarly(previous: PendingStep, step: MirrorStep): Promise<boolean> {
+    const attempt = this.commit(withRecord(step), { key: recordKey, value: previous.recordValue });
+    await Promise.allSettled([attempt, previous.done]);
+    await previous.done;
+    const result = await attempt.catch((error: unknown) => {
+      // Such a step is split once it is the oldest.
+      if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+    });
+    if (result?.succeeded === true) {
+      this.recordModRevision = result.revision;
+      return true;
+    }
+    // Steps that are sent early from now on would overtake this one, and fail too.
+    this.pendingStepsLimit = 1;
+    return this.isWritten(step);
+  }
+
+  /** Writes a step whose predecessors are all written. */
+  private async writeNext(step: MirrorStep): Promise<void> {
+    const { succeeded, revision } = await this.commit(withRecord(step));
+    if (succeeded) this.recordModRevision = revision;
+    else if (!(await this.isWritten(step))) throw recordChangedError();
+  }
+
+  /**
+   * Whether an attempt of the oldest pending step, or of a piece of it, has succeeded and its response was lost.
+   * The target then has its record, or that of a step that was sent after it.
+   */
+  private async isWritten({ record }: MirrorStep): Promise<boolean> {
+    const entry = await this.fetchRecord();
+    const values = [encodeRecord(record), ...this.pendingSteps.map(({ recordValue }) => recordValue)];
+    if (entry === undefined || !values.some((value) => Buffer.compare(entry.value, value) === 0)) return false;
+    this.recordModRevision = entry.modRevision;
+    return true;
+  }
+
+  private commit(
+    success: readonly WriteStep[],
+    condition: CompareOptions = { key: recordKey, modRevision: this.recordModRevision },
+  ): Promise<TransactionResult> {
+    const transaction = { compare: [condition], success };
+    return this.retrier.retry('target', () => this.client.txn(transaction, { signal: this.signal }));
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {
     return this.retrier.retry('target', () => this.client.get(recordKey, { signal: this.signal }));
   }
+}
+
+function withRecord({ writes, record }: MirrorStep): WriteStep[] {
+  return [...writes, { put: recordKey, value: encodeRecord(record) }];
 }
 
 function recordChangedError(): KvorumError {

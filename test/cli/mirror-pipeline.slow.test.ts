@@ -1,0 +1,119 @@
+// A mirror over a long distance, in virtual time. It streams the source's keys and keeps several steps in flight to
+// the target, and no step is skipped or applied out of order when some are late, lost or rejected.
+
+import { expect, test } from 'vitest';
+import { KvorumError, type Kvorum } from '../../src/client/index.js';
+import { failing, Pair, stateOf } from './mirror-pair.js';
+
+/** Two such values fill a step of the copy, and one fills a later step. */
+const valueBytes = 200_000;
+
+async function writeLargeValues(source: Kvorum, name: string, count: number): Promise<number> {
+  const puts = Array.from({ length: count }, (_, i) => source.put(`${name} ${i}`, `${i}`.padEnd(valueBytes)));
+  return Math.max(...(await Promise.all(puts)).map(({ revision }) => revision));
+}
+
+/** Replaces one method of a client. */
+function replacing<Name extends keyof Kvorum>(client: Kvorum, name: Name, replacement: Kvorum[Name]): Kvorum {
+  return new Proxy(client, {
+    get(of, key) {
+      const member: unknown = key === name ? replacement : Reflect.get(of, key);
+      return typeof member === 'function' ? (member.bind(of) as unknown) : member;
+    },
+  });
+}
+
+async function expectSameKeys({ source, target }: Pair): Promise<void> {
+  const shorten = (state: [string, string][]): string[] => state.map(([key, value]) => `${key}: ${value.trim()}`);
+  expect(shorten(await stateOf(target))).toEqual(shorten(await stateOf(source)));
+}
+
+test('the copy reads no pages, and both phases keep several steps in flight unless steps are slow', async () => {
+  await using pair = await Pair.start();
+  let inFlight = 0;
+  let inFlightMax = 0;
+  let stepMs = 300;
+  const target = failing(pair.target, async (_call, txn) => {
+    inFlightMax = Math.max(inFlightMax, ++inFlight);
+    const [result] = await Promise.all([txn(), pair.from.advance(stepMs)]);
+    inFlight--;
+    return result;
+  });
+  const source = replacing(pair.source, 'range', () => expect.unreachable());
+  const copied = await writeLargeValues(pair.source, 'copied', 12);
+  const running = pair.mirror({ source, target });
+  await pair.reached(running, copied);
+  expect(inFlightMax).toBeGreaterThan(2);
+  inFlightMax = 0;
+  await pair.reached(running, await writeLargeValues(pair.source, 'followed', 5));
+  expect(inFlightMax).toBeGreaterThan(3);
+  stepMs = 2_000;
+  await pair.reached(running, await writeLargeValues(pair.source, 'slow', 14));
+  inFlightMax = 0;
+  await pair.reached(running, await writeLargeValues(pair.source, 'slower', 3));
+  expect(inFlightMax).toBe(1);
+  await running.end();
+  await expectSameKeys(pair);
+});
+
+test('steps that overtake each other or lose their response are applied once, in order', async () => {
+  await using pair = await Pair.start();
+  const lost = new KvorumError('TIMEOUT', 'lost', { outcome: 'unknown' });
+  const target = failing(pair.target, async (call, txn) => {
+    if (call % 7 === 3) await pair.to.advance(200);
+    const result = await txn();
+    if (call % 7 === 1) throw lost;
+    return result;
+  });
+  const copied = await writeLargeValues(pair.source, 'copied', 10);
+  const running = pair.mirror({ target });
+  await pair.reached(running, copied);
+  await pair.reached(running, await writeLargeValues(pair.source, 'followed', 8));
+  await running.end();
+  await expectSameKeys(pair);
+  const entries = await pair.target.range({ end: 'g', keysOnly: true }).all();
+  expect(entries.map(({ version }) => version)).toEqual(Array(18).fill(1));
+  expect(await pair.compare()).toBe(9);
+});
+
+test('no step is written after one that has failed', async () => {
+  await using pair = await Pair.start();
+  const rejected = new Error('rejected');
+  const target = replacing(pair.target, 'txn', (transaction, options) => {
+    const isRejected = transaction.success?.some(
+      (step) => 'put' in step && Buffer.from(step.put as string).toString() === 'k 2',
+    );
+    return isRejected === true ? Promise.reject(rejected) : pair.target.txn(transaction, options);
+  });
+  await writeLargeValues(pair.source, 'k', 10);
+  expect(await pair.mirror({ target }).ended).toBe(rejected);
+  expect(await pair.target.count({ prefix: 'k ' })).toBe(2);
+  await pair.bring();
+  await expectSameKeys(pair);
+});
+
+test('a copy whose stream is interrupted continues at the same revision', async () => {
+  await using pair = await Pair.start();
+  const { source, from } = pair;
+  await writeLargeValues(source, 'k', 10);
+  let pagedScans = 0;
+  const counting = replacing(source, 'range', (options) => {
+    pagedScans++;
+    return source.range(options);
+  });
+  let last = 0;
+  const target = failing(pair.target, async (call, txn) => {
+    if (call === 2) {
+      for (const node of from.nodes) from.kill(node);
+      for (const node of from.nodes) from.restart(node);
+      last = (await source.batch([{ delete: 'k 9' }, { put: 'k 0', value: 'changed' }])).revision;
+    }
+    return txn();
+  });
+  const running = pair.mirror({ source: counting, target });
+  await from.waitFor(() => last > 0, { timeoutMs: 600_000 });
+  await pair.reached(running, last);
+  await running.end();
+  expect(pagedScans).toBe(1);
+  expect(await pair.compare()).toBe(2);
+});
