@@ -35,6 +35,7 @@ const benchmarks = new Map([
   ['soak-store', 'soak test that looks for stale reads from LevelDB'],
   ['sustained', 'the slowest put, memory and disk use over 30 minutes of writes'],
   ['tls', 'the cost of TLS'],
+  ['transfers', 'snapshots, backups, watch replays and mirrors over a long link, compared with a short one'],
   ['blocking', 'how long the largest transaction blocks the event loop'],
   ['watches', 'the cost and latency of watches'],
 ]);

@@ -51,12 +51,16 @@ interface Paths {
   readonly backward: OneWayPath;
 }
 
+function createPaths(distance: Distance): Paths {
+  return { forward: new OneWayPath(distance), backward: new OneWayPath(distance) };
+}
+
 export class Proxy {
   /** All connections so far, including refused ones. */
   dialCount = 0;
   private readonly target: ProxyTarget;
   private readonly prng: Prng;
-  private readonly paths: Paths;
+  private paths: Paths;
   private readonly server: Server;
   private readonly connections = new Set<ProxiedConnection>();
   private isRefusing = false;
@@ -67,8 +71,13 @@ export class Proxy {
   constructor(target: ProxyTarget, prng: Prng, distance: Distance = noDistance) {
     this.target = target;
     this.prng = prng;
-    this.paths = { forward: new OneWayPath(distance), backward: new OneWayPath(distance) };
+    this.paths = createPaths(distance);
     this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
+  }
+
+  /** Changes the distance of connections that are opened from now on. */
+  setDistance(distance: Distance): void {
+    this.paths = createPaths(distance);
   }
 
   /** Listens on loopback and resolves with the port. Rejects with the system error. */
