@@ -5,6 +5,7 @@
 import { inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
+import { incompleteBackupError } from '../kv/backup/integrity.js';
 import type { SavedPart } from '../kv/backup/types.js';
 import { kvLimits } from '../kv/commands.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
@@ -135,6 +136,35 @@ export class BackupDecoder {
     this.totals = { ...this.totals, revisionTimes: this.totals.revisionTimes + revisionTimes.length };
     return invalid && `it has a timestamp for revision ${invalid.revision}, which is newer than the backup`;
   }
+}
+
+/** Decodes a backup's first frame, for a reader that skips the versions. Throws `CORRUPT`. */
+export function decodeHeaderFrame(frame: Frame): BackupHeader {
+  if (frame.kind !== 'header') throw corruptBackupError(frame.offset, 'it does not begin with a header');
+  return decodeBody(frame, decodeHeader);
+}
+
+/** Throws `CORRUPT`. */
+export function decodeRevisionTimeFrame(frame: Frame): RevisionTime[] {
+  return decodeBody(frame, decodeRevisionTimes);
+}
+
+/** Far more timestamps than a store keeps. */
+const collectedTimesMax = 65_536;
+
+/** Appends a frame's timestamps to those of the earlier frames. Throws `CORRUPT` if there are too many. */
+export function collectRevisionTimes(collected: RevisionTime[], more: readonly RevisionTime[]): void {
+  if (collected.length + more.length > collectedTimesMax) {
+    throw incompleteBackupError(`it has more than ${collectedTimesMax} revision timestamps`);
+  }
+  for (const time of more) collected.push(time);
+}
+
+function decodeBody<Decoded extends object>(frame: Frame, decode: (body: Buffer) => Decoded | string): Decoded {
+  const body = unpackBody(frame);
+  const decoded = typeof body === 'string' ? body : decode(body);
+  if (typeof decoded === 'string') throw corruptBackupError(frame.offset, decoded);
+  return decoded;
 }
 
 function unpackBody({ compression, body }: Frame): Buffer | string {

@@ -20,7 +20,7 @@ import { isEncrypted } from './age-header.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
 const formatVersionMax = 3;
-const backupMagic = Buffer.from('kvorumBK', 'latin1');
+export const backupMagic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 export const frameHeaderBytes = 16;
 

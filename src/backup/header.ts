@@ -65,6 +65,7 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   formatLevel: isCount,
   clusterTimeMs: isCount,
   wallTimeMs: isCount,
+  historyStartMs: (value) => value === undefined || isCount(value),
   savedMs: isCount,
   contentHash: (value) => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value),
   supersededBytes: isCount,

@@ -11,7 +11,8 @@ import type { SavedVersion } from '../kv/backup/types.js';
 import { checkSupportedLevel, currentFormatSupport } from '../kv/format-level.js';
 import type { HistoryPosition } from '../kv/records/schema.js';
 import { isNextPosition, revisionMarginMin } from '../kv/revision-gaps.js';
-import { BackupDecoder, type BackupPart } from './decoder.js';
+import type { RevisionTime } from '../kv/tables/revision-times.js';
+import { BackupDecoder, collectRevisionTimes, type BackupPart } from './decoder.js';
 import type { Frame } from './frames.js';
 import type { BackupHeader } from './header.js';
 import { KeyHistoryChecker, type KeyHistoryCheckerOptions } from './key-histories.js';
@@ -33,6 +34,7 @@ export class BackupVerifier {
   private position: HistoryPosition = { revision: 0, sub: 0 };
   private lastAccessKey: ByteString = '';
   private lastRevisionWithTime = -1;
+  private readonly times: RevisionTime[] = [];
 
   constructor(options: VerifierOptions = {}) {
     this.options = options;
@@ -41,6 +43,11 @@ export class BackupVerifier {
 
   get progress(): Pick<BackupDecoder, 'bytesRead' | 'lastRevisionRead' | 'totalsRead'> {
     return this.decoder;
+  }
+
+  /** The revision timestamps read so far. */
+  get revisionTimes(): readonly RevisionTime[] {
+    return this.times;
   }
 
   /**
@@ -98,7 +105,7 @@ export class BackupVerifier {
           }
           this.lastRevisionWithTime = revision;
         }
-        return;
+        return collectRevisionTimes(this.times, part.revisionTimes);
       case 'end': {
         const content = await this.histories.verifyAndHashLiveKeys(this.requiredHeader.compactedRevision);
         return checkContentMatchesHeader(this.requiredHeader, this.position.revision, content);

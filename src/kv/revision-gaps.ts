@@ -4,6 +4,7 @@
 // revision number alone, without any stored state. The same holds for revision 1, which `beginRevisions`
 // leaves empty.
 
+import { KvorumError } from '../base/errors.js';
 import type { Revision } from './commands.js';
 import type { HistoryPosition } from './records/schema.js';
 
@@ -58,4 +59,35 @@ export function revisionMarginAfterLoss(revision: Revision, wallTimeMs: number):
   const seconds = Math.min(Math.floor(wallTimeMs / 1_000), 2 ** 32);
   const behindSeconds = Math.max(0, seconds - Math.floor(revision / revisionBumpUnit));
   return revisionMarginMin + behindSeconds * revisionBumpUnit;
+}
+
+/** Short revisions stay below this number. OpenResty's JSON library writes only 14 significant digits. */
+const shortRevisionLimit = 10 ** 14;
+/** 2026-01-01T00:00:00Z. */
+const shortRevisionEpochMs = 1_767_225_600_000;
+/** At this rate, the clock reaches `shortRevisionLimit` in the year 2074. */
+const shortRevisionsPerSecond = 2 ** 16;
+
+/**
+ * Like `revisionMarginAfterLoss`, but with a clock that starts later and counts more slowly. The sum therefore exceeds
+ * the revisions of earlier restores only if those used this rule too.
+ */
+export function shortRevisionMarginAfterLoss(revision: Revision, wallTimeMs: number): number {
+  const clockRevision = ((wallTimeMs - shortRevisionEpochMs) / 1_000) * shortRevisionsPerSecond;
+  const behindUnits = Math.floor(clockRevision / revisionBumpUnit) - Math.floor(revision / revisionBumpUnit);
+  return revisionMarginMin + Math.max(0, behindUnits) * revisionBumpUnit;
+}
+
+/** Whether a cluster that starts at this revision has `revisionMarginMin` short revisions left to write. */
+export function fitsShortRevisions(revision: Revision): boolean {
+  return revision + revisionMarginMin < shortRevisionLimit;
+}
+
+/** Throws `CONFIG` unless `fitsShortRevisions`. */
+export function checkShortRevision(revision: Revision): void {
+  if (fitsShortRevisions(revision)) return;
+  throw new KvorumError(
+    'CONFIG',
+    `--short-revisions cannot keep revisions below 10^14: they never fall, and this data must continue at revision ${revision}; omit the option, or move the keys to a new cluster with "kvorum export" and "kvorum import --keep-revision"`,
+  );
 }

@@ -5,6 +5,7 @@
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
+import { checkShortRevision } from '../kv/revision-gaps.js';
 import { copyBatches, isMirrored } from './copy.js';
 import { SourceFollower } from './follow.js';
 import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
@@ -33,6 +34,8 @@ export interface MirrorOptions {
   readonly switchOver: boolean;
   /** How long the source must be without writes before a switch-over. Default: `quietMsDefault`. */
   readonly quietMs?: number | undefined;
+  /** Makes the switch-over keep revisions below 10^14, or fail with `CONFIG`. Default: `false`. */
+  readonly shortRevisions?: boolean | undefined;
   /** A random ID of this mirror process. */
   readonly writer: string;
   readonly env: MirrorEnv;
@@ -99,7 +102,8 @@ export class Mirror {
 
   /** Runs until an error occurs or the switch-over completes. */
   async run(): Promise<void> {
-    const { switchOver } = this.options;
+    const { switchOver, shortRevisions = false } = this.options;
+    if (shortRevisions) await this.checkRevisionsAreShort();
     if (switchOver && (await this.isSwitchedOver())) return;
     const record = await this.beginMirroring();
     try {
@@ -124,7 +128,7 @@ export class Mirror {
       await env.sleep(Math.min(leftMs, quietPollMs));
       quietRevision = await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
     }
-    const revision = takeoverRevision(quietRevision);
+    const revision = takeoverRevision(quietRevision, this.options.shortRevisions);
     this.warning = await this.retrier.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
     await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
     await this.target.release();
@@ -226,6 +230,12 @@ export class Mirror {
         `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if clients now use the target, end the mirroring with --switch-over --source-lost; ${overwriteAdvice}`,
       );
     }
+  }
+
+  private async checkRevisionsAreShort(): Promise<void> {
+    const { target, signal } = this.options;
+    const { revision } = await this.retrier.retry('target', () => target.getWithRevision(recordKey, { signal }));
+    checkShortRevision(Math.max(revision, await this.newestRevision()));
   }
 
   private async newestRevision(): Promise<number> {

@@ -4,7 +4,7 @@
 
 import { KvorumError, type Kvorum, type WriteOptions } from '../client/index.js';
 import type { Revision } from '../kv/commands.js';
-import { revisionMarginAfterLoss } from '../kv/revision-gaps.js';
+import { checkShortRevision, revisionMarginAfterLoss, shortRevisionMarginAfterLoss } from '../kv/revision-gaps.js';
 
 /**
  * Raises the cluster's revision, or returns a warning if its format level does not support that. This is not
@@ -26,8 +26,13 @@ export async function bumpRevisionOrWarn(
 
 /**
  * Returns a revision above any that the other cluster may have issued after `lastKnown`. Uses the same margin
- * as a restore.
+ * as a restore. Throws `CONFIG` if `shortRevisions` is not possible.
  */
-export function takeoverRevision(lastKnown: Revision): Revision {
+export function takeoverRevision(lastKnown: Revision, shortRevisions = false): Revision {
+  if (shortRevisions) {
+    const revision = lastKnown + shortRevisionMarginAfterLoss(lastKnown, Date.now());
+    checkShortRevision(revision);
+    return revision;
+  }
   return lastKnown + revisionMarginAfterLoss(lastKnown, Date.now());
 }

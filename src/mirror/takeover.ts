@@ -3,6 +3,7 @@
 // from writing to the target.
 
 import { KvorumError, type Kvorum } from '../client/index.js';
+import { checkShortRevision } from '../kv/revision-gaps.js';
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
@@ -19,28 +20,33 @@ const attemptsMax = 100;
 
 /**
  * Marks the target as released and raises its revision. The call is safe to repeat. Throws `CONFLICT` if the
- * target is not a mirror or its initial copy is incomplete.
+ * target is not a mirror or its initial copy is incomplete, and `CONFIG` if `shortRevisions` is not possible.
  */
-export async function takeOver(target: Kvorum, signal: AbortSignal): Promise<TakeoverResult> {
-  const record = await releaseTarget(target, signal);
+export async function takeOver(target: Kvorum, signal: AbortSignal, shortRevisions = false): Promise<TakeoverResult> {
+  const record = await releaseTarget(target, signal, shortRevisions);
   const warnings: string[] = [];
   if (record.partial !== undefined) {
     warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
   }
-  const notRaised = await bumpRevisionOrWarn(target, record.raiseTo ?? takeoverRevision(record.revision), {
-    signal,
-  });
+  const notRaised = await bumpRevisionOrWarn(
+    target,
+    record.raiseTo ?? takeoverRevision(record.revision, shortRevisions),
+    {
+      signal,
+    },
+  );
   if (notRaised !== undefined) warnings.push(notRaised);
   return { record, warnings };
 }
 
-async function releaseTarget(target: Kvorum, signal: AbortSignal): Promise<MirrorRecord> {
+async function releaseTarget(target: Kvorum, signal: AbortSignal, shortRevisions: boolean): Promise<MirrorRecord> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-    const entry = await target.get(recordKey, { signal });
+    const { entry, revision } = await target.getWithRevision(recordKey, { signal });
     const record = entry && parseRecord(entry.value);
     if (entry === undefined || record === undefined) {
       throw new KvorumError('CONFLICT', `the target is not a mirror: it has no mirror record in ${recordKey}`);
     }
+    if (shortRevisions) checkShortRevision(Math.max(revision, record.raiseTo ?? 0));
     if (record.phase === 'released') return record;
     if (record.phase === 'copying') {
       throw new KvorumError(
@@ -51,7 +57,7 @@ async function releaseTarget(target: Kvorum, signal: AbortSignal): Promise<Mirro
     const released: MirrorRecord = {
       ...record,
       phase: 'released',
-      raiseTo: takeoverRevision(record.revision),
+      raiseTo: takeoverRevision(record.revision, shortRevisions),
     };
     const compare = [{ key: recordKey, modRevision: entry.modRevision }];
     const success = [{ put: recordKey, value: encodeRecord(released) }];

@@ -31,6 +31,7 @@ import { withClusterDefaults, type ClusterOptions } from './config/cluster-optio
 import { etcdListenAddress } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { createNodeBackupScheduler } from './backup/node-scheduler.js';
+import type { RestorePlan } from '../kv/backup/types.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
@@ -94,6 +95,8 @@ export interface ServerOptions {
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
   /** Lets `restore` be a salvaged backup, which is incomplete. Default: `false`. */
   readonly acceptDataLoss?: boolean | undefined;
+  /** Only for `kvorum start`, which verifies the backup first: the moment and revisions of `restore`. @internal */
+  readonly restorePlan?: RestorePlan | undefined;
   /** Overrides the settings of scheduled backups in `cluster`, one by one. */
   readonly backup?: BackupConfig | undefined;
   /**
@@ -456,7 +459,7 @@ function createMetrics(
   listeners: Listeners,
   { log, audit }: NodeLogs,
   jobs: Pick<MetricSource, 'scrubber' | 'pendingRepair' | 'otherClusters' | 'backups'>,
-  { raft }: NodeConfig,
+  { raft, history }: NodeConfig,
 ): Metrics {
   return new Metrics({
     node,
@@ -466,6 +469,7 @@ function createMetrics(
     clock: systemClock,
     timers: createServiceTimers(node),
     electionTimeoutMs: raft.electionTimeoutMsMin,
+    historyKeepMs: history.keepMs,
     version: packageVersion,
     lostLogLineCount: () => log.lostLineCount,
   });
@@ -565,6 +569,7 @@ async function prepareMember(
     nodeId: name,
     join,
     restore: backup,
+    restorePlan,
     acceptDataLoss,
     accessChanges,
     cluster,
@@ -597,6 +602,7 @@ async function prepareMember(
         backup,
         acceptDataLoss,
         initialAccess: accessChanges,
+        plan: restorePlan,
       });
     }
     checkNoUnfinishedRestore(disk);

@@ -327,6 +327,30 @@ test('a target that took over from a lost source is never overwritten', async ()
   expect(await stateOf(source)).toEqual([['balance', '5']]);
 });
 
+test.each(['switch-over', 'takeover'])('a %s keeps revisions short on request, unless they are long', async (kind) => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  const failOver = async (): Promise<unknown> =>
+    kind === 'switch-over'
+      ? pair.mirror({ switchOver: true, shortRevisions: true }).ended
+      : takeOver(target, new AbortController().signal, true).then(
+          () => undefined,
+          (error: unknown) => error,
+        );
+  await source.put('a', '1');
+  await pair.bring();
+  expect(await failOver()).toBeUndefined();
+  const { revision } = await target.put('a', '2');
+  expect([revision > 2 ** 32, revision < 1e14]).toEqual([true, true]);
+  for (const long of [source, target]) {
+    await long.raiseRevision(1e14);
+    await target.delete('kvorum/mirror');
+    await pair.bring({ overwrite: true });
+    expect(await failOver()).toMatchObject({ code: 'CONFIG' });
+    expect((await target.get('kvorum/mirror'))?.text()).toContain('"following"');
+  }
+});
+
 test('a target below format level 7 is released with a warning that says how to raise its revision', async () => {
   await using pair = await Pair.start();
   const refuse = (): Promise<never> => Promise.reject(new KvorumError('UNSUPPORTED', 'format level 6'));

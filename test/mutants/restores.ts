@@ -3,6 +3,8 @@
 import type { KillingTest, Mutant } from './mutant.js';
 
 const writer = 'kv/backup/writer.ts';
+const offset = 'kv/backup/revision-offset.ts';
+const pastMoment = (name: string): KillingTest => ({ file: 'test/kv/backup-moment.test.ts', name });
 const saved = (name: string): KillingTest => ({ file: 'test/kv/backup.test.ts', name });
 /** A test that restores a backup. */
 const scenario: KillingTest = {
@@ -22,9 +24,9 @@ export const restoreMutants: readonly Mutant[] = [
     test: saved('loads and shows every original revision, for any batch size'),
     edits: [
       {
-        file: writer,
-        find: 'revisionMarginAfterLoss(savedState.revision, wallTimeMs)',
-        replace: '0',
+        file: offset,
+        find: 'keepsRevisions ? 0 : Math.max(',
+        replace: 'keepsRevisions ? 0 : 0 * Math.max(',
       },
     ],
   },
@@ -35,7 +37,25 @@ export const restoreMutants: readonly Mutant[] = [
       file: 'test/sim/test-cluster-ready.test.ts',
       name: 'backups can be restored again and again in any order, and no revision is reused',
     },
-    edits: [{ file: writer, find: 'Math.max(offsetMin,', replace: 'Math.max(0,' }],
+    edits: [{ file: offset, find: 'Math.max(aboveIssued,', replace: 'Math.max(0,' }],
+  },
+  {
+    id: 'BRp1',
+    name: 'a restore to a past moment reuses the revisions of later backups',
+    test: pastMoment('continues above the newest revision of all backups, also from a migration backup'),
+    edits: [{ file: offset, find: 'Math.max(newestRevision, saved.revision)', replace: 'saved.revision' }],
+  },
+  {
+    id: 'BRp2',
+    name: 'a restore to a time includes later writes whose timestamps were thinned out',
+    test: pastMoment('includes no later write after the timestamps were thinned: writes rarely'),
+    edits: [{ file: 'kv/backup/timeline.ts', find: 'return thinnedAtMs >=', replace: 'return -Infinity >=' }],
+  },
+  {
+    id: 'BRp3',
+    name: 'a restore at a skipped revision leaves a gap in history',
+    test: pastMoment('equals a read of the original at that revision, with its history, and can go on'),
+    edits: [{ file: writer, find: 'pastRevision - (pastRevision % revisionBumpUnit)', replace: 'pastRevision' }],
   },
   {
     id: 'BR1b',

@@ -133,8 +133,8 @@ describe('an online backup', () => {
     const reader = world.open();
     world.confirm();
     world.settle();
-    // The applied record, and the start of history.
-    expect(pages).toBe(2);
+    // The applied record, the revision timestamps and their end, and the start of history.
+    expect(pages).toBe(4);
     readAll(world, reader);
     expect(keysOf(reader)).toHaveLength(3_000);
     expect(pages).toBeGreaterThan(6);

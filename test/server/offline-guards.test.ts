@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { openBackupToRestore } from '../../src/server/backup/file.js';
+import { openBackupToRestore } from '../../src/server/backup/restore-source.js';
 import { acquireReadGuard } from '../../src/server/backup/read-guard.js';
 import { checkNoUnfinishedRestore } from '../../src/server/backup/restore-marker.js';
 import { restoreNode } from '../../src/server/backup/restore-node.js';
@@ -34,11 +34,11 @@ test('a restore whose input ends early leaves a directory that does not start', 
 test('an interruption while the backup is verified counts as an unfinished restore, but a rejection does not', async () => {
   const [file, data] = [join(directory, 'some.backup'), join(directory, 'data')];
   writeFileSync(file, 'no backup');
-  await expect(openBackupToRestore(file, data, new AbortController().signal)).rejects.toMatchObject({
+  await expect(openBackupToRestore([file], data, new AbortController().signal)).rejects.toMatchObject({
     code: 'CORRUPT',
   });
   expect(existsSync(data)).toBe(false);
-  await expect(openBackupToRestore(file, data, AbortSignal.abort())).rejects.toMatchObject({
+  await expect(openBackupToRestore([file], data, AbortSignal.abort())).rejects.toMatchObject({
     code: 'ABORTED',
   });
   expect(() => checkNoUnfinishedRestore(new NodeDisk(data))).toThrow('did not finish');

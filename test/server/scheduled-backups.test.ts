@@ -224,6 +224,21 @@ describe('the scheduler', () => {
     expect([scheduler.stats.ageMs, calls]).toEqual([1_000, ['backupSaved', 'prune']]);
   });
 
+  test('a gap in history between two backups is counted for as long as both are kept', async () => {
+    const { scheduler, disk, pass, time } = schedulerOf(930_000);
+    let historyMs = 60_000;
+    disk.save = () =>
+      Promise.resolve({
+        file: 'f',
+        header: { ...header, savedMs: time.nowMs, historyStartMs: time.nowMs - historyMs },
+      });
+    await pass(31);
+    expect(scheduler.stats.gapMs).toBeCloseTo(40_000, -4);
+    historyMs = 125_000;
+    await pass(102);
+    expect(scheduler.stats.gapMs).toBe(0);
+  });
+
   test('a failed backup deletes nothing, does not reset the age, and is retried', async () => {
     const { scheduler, calls, disk, pass } = schedulerOf(800_000);
     const { save } = disk;

@@ -3,6 +3,7 @@
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
 import { escapeControls } from '../../base/escapes.js';
+import { formatPeriod, type Period } from '../../server/backup/periods.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
 /** What has been read from a backup file. */
@@ -12,18 +13,23 @@ export interface InspectedBackup {
   readonly sizeBytes: number;
   readonly header: BackupHeader;
   readonly isEncrypted?: boolean;
+  /** The times that the backup can restore; `undefined` if corruption hides them. */
+  readonly period?: Period | undefined;
   /** `undefined` if only the header was read. */
   readonly totals: BackupTotals | undefined;
 }
 
 export const salvageWarning = 'warning: this backup is salvaged and INCOMPLETE; a restore needs --accept-data-loss';
 
+export const unknownPeriodText = 'unknown: the file is corrupt or truncated';
+
 export function describeCluster({ clusterName, clusterId }: BackupHeader): string {
   return clusterName === null ? clusterId : `${clusterName} (${clusterId})`;
 }
 
 /** The backup's metadata as a two-column table. */
-export function metadataLines({ sizeBytes, header, totals, isEncrypted }: InspectedBackup, nowMs: number): string[] {
+export function metadataLines(backup: InspectedBackup, nowMs: number): string[] {
+  const { sizeBytes, header, period, totals, isEncrypted } = backup;
   const { revision, compactedRevision, currentOnly, nodeId, source, term, index, formatLevel } = header;
   const from = source === 'member' ? `node ${nodeId}, which was running` : `the data directory of node ${nodeId}`;
   const history = currentOnly
@@ -38,6 +44,7 @@ export function metadataLines({ sizeBytes, header, totals, isEncrypted }: Inspec
     ['saved', `${formatDate(header.savedMs)}, ${formatAge(nowMs - header.savedMs)} ago`],
     ['revision', String(revision)],
     ['history', history],
+    ['covers', period === undefined ? unknownPeriodText : formatPeriod(period)],
     ...(header.keepsRevisions === true
       ? [['migration', 'from the first release (data format 1): a restore keeps the revisions']]
       : []),
@@ -79,10 +86,11 @@ export function backupToJson({
   file,
   sizeBytes,
   header,
+  period,
   totals,
   isEncrypted,
 }: InspectedBackup): Record<string, unknown> {
-  const metadata = { file, bytes: sizeBytes, ...(isEncrypted === true && { encrypted: true }), ...header };
+  const metadata = { file, bytes: sizeBytes, ...(isEncrypted === true && { encrypted: true }), ...header, period };
   if (totals === undefined) return metadata;
   const { versions, deletions, revisionTimes: moments } = totals;
   return { ...metadata, holds: { versions, deletions, moments, bytes: totals.bytes } };

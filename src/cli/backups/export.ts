@@ -6,25 +6,41 @@ import { suggestsOtherThanExport } from '../import/formats.js';
 import { failOnStdoutWriteError, printMessage, writeData } from '../terminal/output.js';
 import { AtomicFile } from './atomic-file.js';
 
-export interface ExportOptions {
-  readonly range: RangeSelection | undefined;
-  readonly revision: number | undefined;
+export interface ExportOutputOptions {
   /** Include keys that are attached to a lease. */
   readonly includesLeased: boolean;
   /** `undefined` or `-` means stdout. */
   readonly file: string | undefined;
   readonly json: boolean;
+}
+
+export interface ExportOptions extends ExportOutputOptions {
+  readonly range: RangeSelection | undefined;
+  readonly revision: number | undefined;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
+
+type ExportedEntry = Pick<Entry, 'key' | 'value' | 'modRevision' | 'leaseId'>;
+
+/** `revision` is read after the last entry. */
+type ExportedEntries = AsyncIterable<ExportedEntry> & { readonly revision: number | undefined };
 
 /** Output is written in chunks of about this many characters. */
 const chunkLength = 65_536;
 
 export async function exportEntries(client: KvorumClient, options: ExportOptions): Promise<void> {
-  const { range, revision, includesLeased, file, json, timeoutMs, signal } = options;
+  const { range, revision, timeoutMs, signal } = options;
+  await writeExport(client.range({ ...range, revision, timeoutMs, signal }), options);
+}
+
+/** `sourceFacts` are added to the JSON summary. */
+export async function writeExport(
+  entries: ExportedEntries,
+  { includesLeased, file, json }: ExportOutputOptions,
+  sourceFacts: Readonly<Record<string, unknown>> = {},
+): Promise<void> {
   failOnStdoutWriteError();
-  const entries = client.range({ ...range, revision, timeoutMs, signal });
   const target = file === undefined || file === '-' ? undefined : await AtomicFile.create(file);
   const write = (lines: string): Promise<void> => target?.write(Buffer.from(lines)) ?? writeData(lines);
   let [written, left] = [0, 0];
@@ -47,7 +63,7 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
     await target?.discard();
     throw error;
   }
-  const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left };
+  const facts = { revision: entries.revision ?? 0, keys: written, leftOut: left, ...sourceFacts };
   const warning =
     file !== undefined && suggestsOtherThanExport(file)
       ? `the name ${file} suggests another format, but an export is always plain JSON lines; name it *.ndjson`
@@ -59,6 +75,6 @@ export async function exportEntries(client: KvorumClient, options: ExportOptions
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 
-function formatEntryLine({ key, value, modRevision }: Entry): string {
+function formatEntryLine({ key, value, modRevision }: ExportedEntry): string {
   return toJsonLine({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
 }

@@ -3,10 +3,11 @@
 
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { BackupDecoder } from '../../backup/decoder.js';
 import { decryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../client/index.js';
+import { listBackupFiles, readBackupSummary } from '../../server/backup/catalog.js';
+import { backupPeriod } from '../../server/backup/periods.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
@@ -15,6 +16,7 @@ import type { IdentityFlags } from './key-options.js';
 import { readIdentities, warnIfNamedAsEncrypted } from './keys.js';
 import { rankingLines } from './ranking.js';
 import { rankBackups } from '../../backup/ranking.js';
+import { gapsBefore } from './coverage.js';
 import { backupToJson, metadataLines, salvageWarning, type InspectedBackup } from './description.js';
 
 export interface InspectFlags extends IdentityFlags {
@@ -26,12 +28,13 @@ export interface VerifyFlags extends InspectFlags {
 }
 
 /** Verifies that each file can be restored. With `rehearse`, also restores it in that directory. */
-export async function runVerify(files: readonly string[], flags: VerifyFlags): Promise<void> {
+export async function runVerify(paths: readonly string[], flags: VerifyFlags): Promise<void> {
   const { json = false, rehearse: dryRun } = flags;
   if (dryRun !== undefined && !existsSync(dryRun)) {
     throw new UsageError(`--rehearse ${dryRun} does not exist: give a directory with enough space for all the data`);
   }
   const identities = await readIdentities(flags);
+  const files = (await listBackupFiles(paths)).map(({ file }) => file);
   const whole: InspectedBackup[] = [];
   for (const file of files) {
     try {
@@ -95,11 +98,20 @@ function streamFile(file: string): AsyncIterable<Uint8Array> {
   return createReadStream(file, { highWaterMark: 1_048_576 }) as AsyncIterable<Buffer>;
 }
 
-/** Reads only the header of each file. */
-export async function runInspect(files: readonly string[], flags: InspectFlags): Promise<void> {
+/** Reads only the header of each file, unless that does not state the backup's period. */
+export async function runInspect(paths: readonly string[], flags: InspectFlags): Promise<void> {
   const identities = await readIdentities(flags);
   const backups: InspectedBackup[] = [];
-  for (const file of files) backups.push(await readHeader(file, identities));
+  for (const { file, isFromDirectory } of await listBackupFiles(paths)) {
+    try {
+      backups.push(await readSummary(file, identities));
+    } catch (error) {
+      // One unusable file must not hide what the rest of a directory covers.
+      if (!isFromDirectory || !(KvorumError.is(error) || error instanceof UsageError)) throw error;
+      printMessage(`error: ${error.message}`);
+      process.exitCode = exitCodes.failure;
+    }
+  }
   await printBackups(backups, flags.json ?? false);
 }
 
@@ -108,7 +120,10 @@ async function printBackups(backups: readonly InspectedBackup[], json: boolean):
   const [only, ...others] = backups;
   const clusters = rankBackups(backups);
   if (json) {
-    for (const backup of clusters.flat()) await writeJson(backupToJson(backup));
+    for (const ofCluster of clusters) {
+      const gaps = gapsBefore(ofCluster);
+      for (const [at, backup] of ofCluster.entries()) await writeJson({ ...backupToJson(backup), gapBefore: gaps[at] });
+    }
   } else if (only !== undefined && others.length === 0) {
     for (const line of metadataLines(only, Date.now())) await writeLine(line);
   } else {
@@ -117,23 +132,18 @@ async function printBackups(backups: readonly InspectedBackup[], json: boolean):
 }
 
 /** Throws `CORRUPT`, `FORMAT` or, without the right key, `CONFIG`, with the file name. */
-async function readHeader(file: string, identities: readonly string[]): Promise<InspectedBackup> {
+async function readSummary(file: string, identities: readonly string[]): Promise<InspectedBackup> {
   const sizeBytes = await fileSize(file);
-  const decoder = new BackupDecoder();
   let isEncrypted = false;
   try {
-    for await (const chunk of decryptBackup(streamFile(file), identities, () => (isEncrypted = true))) {
-      const [part] = decoder.push(chunk);
-      if (part?.kind === 'header') return { file, sizeBytes, header: part.header, totals: undefined, isEncrypted };
-    }
-    decoder.end();
+    const summary = await readBackupSummary(decryptBackup(streamFile(file), identities, () => (isEncrypted = true)));
+    return { file, sizeBytes, ...summary, totals: undefined, isEncrypted };
   } catch (error) {
     throw addFileNameToError(file, error);
   }
-  throw new Error('the backup was read to its end without a header');
 }
 
-/** Throws like `readHeader`. `directory` holds the temporary file of a large backup. */
+/** Throws like `readSummary`. `directory` holds the temporary file of a large backup. */
 async function verifyFile(
   file: string,
   identities: readonly string[],
@@ -149,7 +159,9 @@ async function verifyFile(
   try {
     const chunks = decryptBackup(streamFile(file), identities, () => (isEncrypted = true));
     for await (const chunk of chunks) await verifier.push(chunk);
-    return { file, sizeBytes, header: verifier.end(), totals: read.totalsRead, isEncrypted };
+    const header = verifier.end();
+    const period = backupPeriod(header, verifier.revisionTimes);
+    return { file, sizeBytes, header, period, totals: read.totalsRead, isEncrypted };
   } catch (error) {
     throw addFileNameToError(file, error);
   } finally {

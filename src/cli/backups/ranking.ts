@@ -2,6 +2,7 @@
 
 import { compareBackups } from '../../backup/ranking.js';
 import { fitColumns, outputWidth } from '../terminal/output.js';
+import { coverageLines } from './coverage.js';
 import { describeCluster, formatDate, type InspectedBackup } from './description.js';
 
 /** Formats the ranking of two or more backups. */
@@ -22,7 +23,7 @@ function formatRanking(backups: readonly InspectedBackup[]): string[] {
   });
   const head = ['file', 'node', 'term', 'last entry', 'revision', 'history', 'written'];
   const verdict = backups.length > 1 ? ['', ...bestBackupLines(backups)] : [];
-  return [...fitColumns([head, ...rows], [2, 3, 4], outputWidth()), ...verdict];
+  return [...fitColumns([head, ...rows], [2, 3, 4], outputWidth()), ...verdict, '', ...coverageLines(backups)];
 }
 
 function bestBackupLines(backups: readonly InspectedBackup[]): string[] {

@@ -2,25 +2,22 @@
 
 import { parseInitialAccess, type InitialAccess } from '../../client/access/initial.js';
 import { checkInitialAccess } from '../../server/access/initial-access.js';
-import { openBackupToRestore } from '../../server/backup/file.js';
 import { checkMayRestore } from '../../server/backup/restore-node.js';
 import { restoreOffline } from '../../server/backup/restore-offline.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
 import { checkNotMemberDirectoryAt } from '../../server/local-data-dir.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
-import type { IdentityFlags } from '../backups/key-options.js';
-import { readIdentities } from '../backups/keys.js';
+import { openRestoreSource, printRestoreNotes, type RestoreSourceFlags } from '../backups/restore-source.js';
 import { shouldRestore, recordRestore, type RestoreOnceFlags } from './restore-once.js';
 
-export interface RestoreFlags extends IdentityFlags, RestoreOnceFlags {
+export interface RestoreFlags extends RestoreSourceFlags, RestoreOnceFlags {
   readonly cluster: string;
-  readonly acceptDataLoss?: boolean;
   readonly initialAccess?: string;
 }
 
 export async function runRestore(
-  file: string,
+  paths: readonly string[],
   flags: RestoreFlags,
   signal: AbortSignal,
   readInitialAccess: (path: string) => Promise<InitialAccess>,
@@ -42,8 +39,8 @@ export async function runRestore(
       ? undefined
       : parseInitialAccess(await readInitialAccess(flags.initialAccess), Date.now());
   if (initialAccess !== undefined) checkInitialAccess(initialAccess, cluster);
-  const identities = await readIdentities(flags);
-  const backup = await openBackupToRestore(file, dataDir, signal, { acceptDataLoss, identities });
+  const source = await openRestoreSource(paths, dataDir, flags, signal);
+  const { path, backup, plan } = source;
   try {
     const otherMemberIds = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
     await restoreOffline(dataDir, {
@@ -53,10 +50,12 @@ export async function runRestore(
       backup,
       acceptDataLoss,
       initialAccess,
+      plan,
     });
   } finally {
     await backup.close();
   }
   if (once !== undefined) await recordRestore(once);
-  printMessage(`restored ${file} into ${dataDir}: start ${nodeId} without --restore, and the other nodes empty`);
+  printMessage(`restored ${path} into ${dataDir}: start ${nodeId} without --restore, and the other nodes empty`);
+  printRestoreNotes(source);
 }

@@ -6,6 +6,7 @@ import type * as Inspection from '../backups/inspection.js';
 import { identityOption, recipientOption, recipientsFileOption } from '../backups/key-options.js';
 import type { RecipientFlags } from '../backups/keys.js';
 import type { RestoreFlags } from './backup-restore.js';
+import { addRestoreMomentFlags } from '../backups/moment-options.js';
 import type * as Save from '../backups/save.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
@@ -88,7 +89,7 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
   });
 }
 
-const filesHelp = 'backup files; backups of the same cluster are listed newest first';
+const filesHelp = 'backup files, or directories of them; backups of the same cluster are listed newest first';
 
 function addVerifyCommand(backup: Command): void {
   backup
@@ -110,7 +111,9 @@ function addVerifyCommand(backup: Command): void {
 function addInspectCommand(backup: Command): void {
   backup
     .command('inspect')
-    .description('show the metadata of backups; reads only their headers')
+    .description(
+      'show the metadata of backups, the period that each covers and the gaps between them; does not verify them',
+    )
     .argument('<files...>', filesHelp)
     .addOption(identityOption())
     .option('--json', 'print JSON: one line per backup')
@@ -121,10 +124,10 @@ function addInspectCommand(backup: Command): void {
 }
 
 function addRestoreCommand(backup: Command): void {
-  backup
+  const command = backup
     .command('restore')
     .description('restore a backup as `kvorum start --restore` does, but without starting the node')
-    .argument('<file>', 'the backup')
+    .argument('<backups...>', 'the backup; with --time or --revision, also directories or several files to choose from')
     .requiredOption('--cluster <file>', 'the cluster file of the new cluster', parseNonEmpty)
     .requiredOption('--node <id>', 'ID of this node, the smallest in the cluster file', parseNonEmpty)
     .requiredOption('--data-dir <directory>', 'empty data directory of this node', parseNonEmpty)
@@ -139,11 +142,11 @@ function addRestoreCommand(backup: Command): void {
     .option('--join-token-file <file>', 'with --once: do nothing if this file holds a join token', parseNonEmpty)
     .addOption(fileOption('--ca <file>', 'with --once: the CA certificates of the other nodes', 'KVORUM_CA'))
     .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
-    .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
-    .action(async (file: string, flags: RestoreFlags) => {
-      const { runRestore: restore } = await import('./backup-restore.js');
-      await runInterruptibly(({ signal }) => restore(file, flags, signal, readInitialAccess));
-    });
+    .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'));
+  addRestoreMomentFlags(command).action(async (paths: string[], flags: RestoreFlags) => {
+    const { runRestore: restore } = await import('./backup-restore.js');
+    await runInterruptibly(({ signal }) => restore(paths, flags, signal, readInitialAccess));
+  });
 }
 
 const bytesByUnit = new Map([

@@ -4,7 +4,10 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseKey } from '../../base/escapes.js';
 import type * as Export from '../backups/export.js';
+import type { BackupExportFlags } from '../backups/export-backup.js';
 import type * as Import from '../backups/import.js';
+import { identityOption } from '../backups/key-options.js';
+import { sourceClusterOption, timeOption } from '../backups/moment-options.js';
 import type * as EtcdImport from '../etcd/import.js';
 import type * as Source from '../etcd/source.js';
 import { importFormats, type ImportFormat } from '../import/formats.js';
@@ -25,8 +28,8 @@ export function addExportCommands(program: Command): void {
   addImportCommand(program);
 }
 
-interface ExportFlags extends ClientFlags, RangeFlags {
-  readonly revision?: number;
+interface ExportFlags extends ClientFlags, RangeFlags, BackupExportFlags {
+  readonly fromBackup?: string;
   readonly leased?: boolean;
 }
 
@@ -36,10 +39,29 @@ function addExportCommand(program: Command): void {
     .argument('[file]', 'output file, replaced only when the export is complete (default: stdout)')
     .option('--revision <revision>', 'export the keys as of this revision', integerParser(1))
     .option('--leased', 'include keys attached to a lease; import writes them without a lease')
+    .option(
+      '--from-backup <backup>',
+      'read the keys from this backup file instead of a cluster; with --time or --revision, also a directory of backups',
+      parseNonEmpty,
+    )
+    .addOption(timeOption('with --from-backup: export the keys'))
+    .addOption(sourceClusterOption('with --from-backup: '))
+    .addOption(identityOption('with --from-backup: decrypt the backup'))
+    .option('--accept-data-loss', 'with --from-backup: accept a salvaged backup, which is incomplete')
     .action(async (file: string | undefined, flags: ExportFlags) => {
-      const { exportEntries }: typeof Export = await import('../backups/export.js');
-      const { revision, leased = false, json = false, timeout: timeoutMs } = flags;
+      const { fromBackup, revision, leased = false, json = false, timeout: timeoutMs } = flags;
       const range = rangeFromFlags(flags);
+      if (fromBackup !== undefined) {
+        const { exportFromBackup } = await import('../backups/export-backup.js');
+        const output = { includesLeased: leased, file, json };
+        return runInterruptibly(({ signal }) => exportFromBackup(fromBackup, range, flags, output, signal));
+      }
+      if ((flags.time ?? flags.sourceCluster ?? flags.acceptDataLoss) !== undefined) {
+        throw new UsageError(
+          '--time, --source-cluster and --accept-data-loss need --from-backup; in a running cluster, kvorum revision-at finds the revision of a time',
+        );
+      }
+      const { exportEntries }: typeof Export = await import('../backups/export.js');
       await runInterruptibly(({ signal }) =>
         withClient(flags, (client) =>
           exportEntries(client, { range, revision, includesLeased: leased, file, json, timeoutMs, signal }),

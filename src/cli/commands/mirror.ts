@@ -7,6 +7,7 @@ import { KvorumError, type Kvorum } from '../../client/index.js';
 import { findAccessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
+import { shortRevisionsOption } from '../backups/moment-options.js';
 import { loadNamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -34,6 +35,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags {
   /** Milliseconds. */
   readonly quietPeriod?: number;
   readonly sourceLost?: boolean;
+  readonly shortRevisions?: boolean;
 }
 
 /** Interval between progress lines with `--json`. */
@@ -73,6 +75,7 @@ export function addMirrorCommand(program: Command): void {
         'switch over although the source is unreachable; writes that were not yet copied are lost, and the target rejects further mirroring',
       ).conflicts('overwrite'),
     )
+    .addOption(shortRevisionsOption('with --switch-over: '))
     .action((flags: MirrorFlags) =>
       runInterruptibly(({ signal }) => (flags.sourceLost ? runSwitchOver(flags, signal) : runMirror(flags, signal))),
     );
@@ -81,7 +84,8 @@ export function addMirrorCommand(program: Command): void {
 async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
   const [range, targetFlags] = [rangeFromFlags(flags), targetClientFlags(flags)];
-  const { overwrite = false, switchOver = false, quietPeriod: quietMs } = flags;
+  const { overwrite = false, switchOver = false, quietPeriod: quietMs, shortRevisions } = flags;
+  if (shortRevisions && !switchOver) throw new UsageError('--short-revisions can be used only with --switch-over');
   if (quietMs !== undefined && !switchOver) throw new UsageError('--quiet-period can be used only with --switch-over');
   const reached = { source: false };
   const run = (source: Kvorum): Promise<void> => {
@@ -90,7 +94,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     const mirrorTo = async (target: Kvorum): Promise<void> => {
       const warning = await findAccessWarning(source, target);
       if (warning !== undefined) printMessage(warning);
-      await followSource(new Mirror({ ...options, target }), flags, signal);
+      await followSource(new Mirror({ ...options, target, shortRevisions }), flags, signal);
     };
     return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
@@ -110,7 +114,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 async function runSwitchOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const takeOverModule = await import('../../mirror/takeover.js');
   const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
-    takeOverModule.takeOver(target, signal),
+    takeOverModule.takeOver(target, signal, flags.shortRevisions),
   );
   const { phase, revision, partial } = record;
   for (const warning of warnings) printMessage(warning);

@@ -1,11 +1,14 @@
-// The flags of `kvorum start` for scheduled backups, and for restoring a salvaged or encrypted backup.
+// The flags of `kvorum start` for scheduled backups, and those that accompany `--restore`.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { BackupConfig } from '../../server/config/backup.js';
 import { identityOption, recipientOption, type IdentityFlags } from '../backups/key-options.js';
+import { addRestoreMomentFlags, type RestoreMomentFlags } from '../backups/moment-options.js';
+import { UsageError } from '../terminal/exit-codes.js';
 import { parseDuration } from '../terminal/options.js';
 
-export interface BackupFlags extends IdentityFlags {
+export interface BackupFlags extends IdentityFlags, RestoreMomentFlags {
+  readonly restore?: string;
   readonly backupDir?: string;
   /** Milliseconds. */
   readonly backupInterval?: number;
@@ -28,6 +31,13 @@ export function addBackupFlags(command: Command): void {
     .addOption(recipientOption('--backup-recipient <key>', 'encrypt scheduled backups to this age public key'))
     .addOption(identityOption('with --restore: decrypt the backup'))
     .option('--accept-data-loss', 'with --restore: accept a salvaged backup, which is incomplete');
+  addRestoreMomentFlags(command, 'with --restore: ');
+}
+
+/** Without this check, a forgotten `--restore` would bootstrap an empty cluster. */
+export function checkRestoreFlags({ restore, revision, time, sourceCluster, shortRevisions }: BackupFlags): void {
+  if (restore !== undefined || (revision ?? time ?? sourceCluster ?? shortRevisions) === undefined) return;
+  throw new UsageError('--revision, --time, --source-cluster and --short-revisions need --restore');
 }
 
 /** The options of `startServer` that these flags set. The server checks their bounds. */

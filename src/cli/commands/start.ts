@@ -4,7 +4,7 @@ import { Option, type Command } from 'commander';
 import { KvorumError } from '../../client/index.js';
 import { isatty } from 'node:tty';
 import type { startServer as StartServer } from '../../embedded/start.js';
-import type { BackupFile } from '../../server/backup/file.js';
+import type { RestoreSource } from '../../server/backup/restore-source.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import type { RunningServer } from '../../server/server.js';
@@ -17,7 +17,7 @@ import { parseSize } from '../terminal/options.js';
 import { flushAndExit, printMessage } from '../terminal/output.js';
 import { exitDespiteFileCalls, forceExit } from './forced-exit.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
-import { addBackupFlags, backupConfigFromFlags, type BackupFlags } from './start-backup.js';
+import { addBackupFlags, backupConfigFromFlags, checkRestoreFlags, type BackupFlags } from './start-backup.js';
 import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
@@ -74,8 +74,8 @@ export function addStartCommand(program: Command): void {
     .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
     .addOption(joinTokenFileOption())
     .option(
-      '--restore <file>',
-      'create a new cluster from this backup; use it on the node with the smallest ID in the cluster file, and start the others empty',
+      '--restore <backup>',
+      'create a new cluster from this backup, or with --time or --revision from a directory of backups; use it on the node with the smallest ID in the cluster file, and start the others empty',
     )
     .addOption(
       new Option(
@@ -179,18 +179,18 @@ async function openRestoreFlagFile(
   { members }: Pick<ClusterConfig, 'members'>,
   dataDirectory: string,
   signal: AbortSignal,
-): Promise<BackupFile | undefined> {
-  const { restore, acceptDataLoss } = flags;
+): Promise<RestoreSource | undefined> {
+  const { restore } = flags;
   if (restore === undefined) return undefined;
   // Check before reading what may be a large file.
   (await import('../../server/backup/restore-node.js')).checkMayRestore(name, members);
   (await import('../../server/local-data-dir.js')).checkNotMemberDirectoryAt(dataDirectory);
-  const { openBackupToRestore } = await import('../../server/backup/file.js');
-  const identities = await (await import('../backups/keys.js')).readIdentities(flags);
-  return openBackupToRestore(restore, dataDirectory, signal, { acceptDataLoss, identities });
+  const { openRestoreSource } = await import('../backups/restore-source.js');
+  return openRestoreSource([restore], dataDirectory, flags, signal);
 }
 
 async function runStart(flags: StartFlags): Promise<void> {
+  checkRestoreFlags(flags);
   // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
   limitHeapGrowth(process.execArgv);
@@ -212,17 +212,18 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
-  let backup: BackupFile | undefined;
+  let source: RestoreSource | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
-    backup = await openRestoreFlagFile(flags, name, cluster, dataDirectory, stopping.signal);
+    source = await openRestoreFlagFile(flags, name, cluster, dataDirectory, stopping.signal);
     server = await startServer({
       nodeId: name,
       cluster,
       dataDirectory,
       addresses,
       join,
-      restore: backup,
+      restore: source?.backup,
+      restorePlan: source?.plan,
       initialAccess,
       ...backupConfigFromFlags(flags),
       recoverAccess: flags.recoverAccess,
@@ -244,19 +245,24 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (flags.restore !== undefined) printMessage(`kvorum ${name}: ${error.message}`);
     return await flushAndExit(exitCodes.ok, exitDespiteFileCalls);
   } finally {
-    await backup?.close();
+    await source?.backup.close();
   }
   const { listen, address } = server;
   const where = listen === address ? address : `${listen}, advertised as ${address}`;
   const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
   process.stdout.write(`${escapeControls(text)}\n`);
-  if (flags.restore !== undefined) printMessage(`kvorum ${name} restored ${flags.restore} as a new cluster`);
+  if (source !== undefined) await reportRestore(name, source);
   void superviseJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
   const fatal = await server.stopped;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await flushAndExit(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal), exitDespiteFileCalls);
+}
+
+async function reportRestore(name: string, source: RestoreSource): Promise<void> {
+  printMessage(`kvorum ${name} restored ${source.path} as a new cluster`);
+  (await import('../backups/restore-source.js')).printRestoreNotes(source);
 }
 
 function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {

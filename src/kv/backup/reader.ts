@@ -25,7 +25,9 @@ import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
 import { CurrentVersionFilter } from '../snapshot/current-versions.js';
 import { readSavedAccess, type SavedAccess } from './access.js';
+import { readRevisionTimes, revisionTimePageRecords } from './revision-times.js';
 import type { SavedState } from './state.js';
+import { RevisionTimeline } from './timeline.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
 /**
@@ -33,11 +35,11 @@ import type { SavedPart, SavedVersion } from './types.js';
  * milliseconds, as long as decoding a history page.
  */
 const currentOnlyPageRecordsMax = 256;
-const revisionTimePageRecords = 1_024;
 
 /** The tables that a `BackupStateReader` needs in its view. */
 export const backupTablePrefixes: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
 
+type StateCallback = (error: Error | undefined, state: SavedState | undefined) => void;
 type PartCallback = (error: Error | undefined, part: SavedPart | undefined) => void;
 
 export class BackupStateReader {
@@ -62,7 +64,7 @@ export class BackupStateReader {
    * Must be called first. Fails with `CORRUPT` if the applied record (the store's metadata, `M/applied`) is
    * missing or corrupt, or with a store error.
    */
-  readState(done: (error: Error | undefined, state: SavedState | undefined) => void): void {
+  readState(done: StateCallback): void {
     readStoreViewMetadata(this.view, (error, found) => {
       if (found === undefined) return done(error, undefined);
       this.revision = found.applied.revision;
@@ -75,8 +77,9 @@ export class BackupStateReader {
           this.currentOnly,
         );
       });
-      if (state === undefined || state.formatLevel < accessControlLevel) done(failure, state);
-      else this.readAccess(state, done);
+      if (state === undefined) done(failure, undefined);
+      else if (this.currentOnly) this.readAccess(state, done);
+      else this.readHistoryStart(state, done);
     });
   }
 
@@ -125,7 +128,16 @@ export class BackupStateReader {
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
   }
 
-  private readAccess(state: SavedState, done: (error: Error | undefined, state: SavedState | undefined) => void): void {
+  /** The timestamps come last in the file. With their start in the header, finding a moment needs only headers. */
+  private readHistoryStart(state: SavedState, done: StateCallback): void {
+    readRevisionTimes(this.view, (error, times) => {
+      if (error !== undefined) return done(error, undefined);
+      this.readAccess({ ...state, historyStartMs: new RevisionTimeline(state, times).startMs }, done);
+    });
+  }
+
+  private readAccess(state: SavedState, done: StateCallback): void {
+    if (state.formatLevel < accessControlLevel) return done(undefined, state);
     readSavedAccess(this.view, (error, { isEnabled, pages }) => {
       if (error !== undefined) return done(error, undefined);
       this.accessPages = pages;

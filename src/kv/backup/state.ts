@@ -15,6 +15,11 @@ export interface SavedState {
   readonly clusterTimeMs: number;
   /** The latest wall-clock time that a leader recorded. */
   readonly wallTimeMs: number;
+  /**
+   * The earliest time that the backup can restore, in Unix milliseconds by the leaders' clocks. Absent in backups
+   * without history, and in those of releases before 0.4.0.
+   */
+  readonly historyStartMs?: number;
   /** The hash of all live records, which members also compare, as 16 hexadecimal digits. */
   readonly contentHash: string;
   /** The estimated size of all versions ever superseded. */

@@ -33,3 +33,13 @@ export type SavedPart =
   | { readonly kind: 'access'; readonly items: readonly SavedAccessItem[] }
   | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
   | { readonly kind: 'revisionTimes'; readonly revisionTimes: readonly RevisionTime[] };
+
+/** How a restore departs from the default, which restores the whole backup. */
+export interface RestorePlan {
+  /** Stops at this revision. The caller must have verified the whole backup, because the restore then cannot. */
+  readonly revision?: Revision | undefined;
+  /** The newest revision in any known backup. The restored cluster continues well above it. */
+  readonly newestRevision?: Revision | undefined;
+  /** Keeps revisions below 10^14. */
+  readonly shortRevisions?: boolean | undefined;
+}

@@ -1,7 +1,8 @@
 // Builds the store of a new cluster from a backup. The data is preserved, but no client can mistake the new
 // cluster for the old one: all revisions rise by at least 2^32 and earlier ones count as compacted, sessions
 // and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
-// from the first release (`keepsRevisions`) keeps the revision numbers.
+// from the first release (`keepsRevisions`) keeps the revision numbers. A restore to a past revision skips the
+// later versions, and otherwise works as if the backup had been saved then.
 //
 // An incomplete backup never produces a store (integrity.ts).
 
@@ -28,7 +29,7 @@ import {
   type Version,
 } from '../records/schema.js';
 import { decodeVersion, encodeVersion, withHeadLinks } from '../records/version-record.js';
-import { revisionMarginMin, revisionMarginAfterLoss, revisionBumpUnit, roundUpToBumpUnit } from '../revision-gaps.js';
+import { revisionMarginMin, revisionBumpUnit } from '../revision-gaps.js';
 import { pushLatestMetaOperations, type KeyChange } from '../snapshot/writer.js';
 import { ContentHash, hashDeletion, hashRecord } from '../state-hash.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from '../store.js';
@@ -43,8 +44,10 @@ import {
   hashSavedVersion,
   incompleteBackupError,
 } from './integrity.js';
+import { restoreRevisionOffset } from './revision-offset.js';
 import type { SavedState } from './state.js';
-import type { SavedPart, SavedVersion } from './types.js';
+import { RevisionTimeline } from './timeline.js';
+import type { RestorePlan, SavedPart, SavedVersion } from './types.js';
 
 /**
  * The minimum amount that a restore adds to every revision. No cluster writes this many revisions after its
@@ -78,6 +81,10 @@ interface RestoredChange extends KeyChange {
 export class RestoreWriter {
   private readonly store: Pick<OrderedStore, 'getSync'>;
   private readonly savedState: SavedState;
+  /** The revision to stop at, if the restore does not take the whole backup. */
+  private readonly pastRevision: Revision | undefined;
+  /** With `pastRevision`, the timestamps are held back until the end of history is known. */
+  private readonly savedRevisionTimes: RevisionTime[] = [];
   private readonly formatLevel: number;
   private readonly compactedRevision: Revision;
   private readonly clusterTimeMs: number;
@@ -107,7 +114,8 @@ export class RestoreWriter {
   /**
    * `store` must be empty. `wallTimeMs` is the current time on the restoring node. Throws `FORMAT` if the
    * backup's format level is unsupported. With `initialAccess`, the new cluster starts closed. `issuedRevision` is the
-   * newest revision that an earlier cluster is known to have issued; the new history begins well above it.
+   * newest revision that an earlier cluster is known to have issued; the new history begins well above it. Throws
+   * `CONFIG` if the plan's short revisions are not possible.
    */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
@@ -116,19 +124,15 @@ export class RestoreWriter {
     software: FormatSupport,
     initialAccess?: readonly AccessChange[],
     issuedRevision?: Revision,
+    plan: RestorePlan = {},
   ) {
     checkSupportedLevel(savedState.formatLevel, software, 'the backup has');
     this.store = store;
     this.savedState = savedState;
     this.initialAccess = initialAccess;
     const isMigration = savedState.keepsRevisions === true;
-    const offsetMin =
-      issuedRevision === undefined
-        ? 0
-        : revisionMarginMin + roundUpToBumpUnit(issuedRevision - savedState.compactedRevision);
-    this.revisionOffset = isMigration
-      ? 0
-      : Math.max(offsetMin, revisionMarginAfterLoss(savedState.revision, wallTimeMs));
+    this.pastRevision = plan.revision;
+    this.revisionOffset = restoreRevisionOffset(savedState, wallTimeMs, plan, issuedRevision);
     // A restore compacts history, so it needs at least the format level that introduced compaction. A
     // migrated cluster has no older nodes, so it starts at the highest level, like a new cluster.
     const levelMin = isMigration ? software.formatLevelMax : software.commandLevels.compact;
@@ -140,9 +144,10 @@ export class RestoreWriter {
     this.compactedRevision = savedState.compactedRevision + this.revisionOffset;
     this.clusterTimeMs = savedState.clusterTimeMs + clusterTimeJumpMs;
     this.wallTimeMs = Math.max(savedState.wallTimeMs, wallTimeMs);
-    this.revision = savedState.revision + this.revisionOffset;
+    const revision = plan.revision ?? savedState.revision;
+    this.revision = revision + this.revisionOffset;
     this.supersededBytes = savedState.supersededBytes;
-    checkRestorableState(savedState, this.revisionOffset);
+    checkRestorableState({ ...savedState, revision }, this.revisionOffset);
   }
 
   /** The estimated size of the pending batch. */
@@ -165,7 +170,9 @@ export class RestoreWriter {
   addPart(part: SavedPart): void {
     switch (part.kind) {
       case 'versions':
-        for (const version of part.versions) this.addVersion(version);
+        for (const version of part.versions) {
+          if (version.revision <= (this.pastRevision ?? Infinity)) this.addVersion(version);
+        }
         return;
       case 'access':
         for (const item of part.items) {
@@ -176,9 +183,8 @@ export class RestoreWriter {
         }
         return;
       case 'revisionTimes':
-        for (const revisionTime of part.revisionTimes) {
-          this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.revisionOffset });
-        }
+        if (this.pastRevision === undefined) this.addSavedRevisionTimes(part.revisionTimes);
+        else for (const time of part.revisionTimes) this.savedRevisionTimes.push(time);
         return;
       default:
         assertNever(part);
@@ -338,6 +344,12 @@ export class RestoreWriter {
     return tombstone === undefined ? undefined : decodeTombstone(tombstone, tombstoneKey(key));
   }
 
+  private addSavedRevisionTimes(revisionTimes: readonly RevisionTime[]): void {
+    for (const revisionTime of revisionTimes) {
+      this.addRevisionTime({ ...revisionTime, revision: revisionTime.revision + this.revisionOffset });
+    }
+  }
+
   private addRevisionTime(revisionTime: RevisionTime): void {
     this.addTableRecord(revisionTimeKey(revisionTime), revisionTimeRecord.encode(revisionTime));
   }
@@ -348,10 +360,23 @@ export class RestoreWriter {
     this.pendingBytes += key.length + value.length;
   }
 
-  /** Verifies the backup's revision and content hash after its last part. */
+  private endHistoryAt(pastRevision: Revision): void {
+    // `raiseRevision` may have skipped the past revision. A gap in history may end only at a multiple of
+    // `revisionBumpUnit`, so the cluster continues from the nearest earlier revision that has the same keys.
+    const gapEnd = pastRevision - (pastRevision % revisionBumpUnit);
+    const revision = Math.max(this.lastRevision, this.savedState.compactedRevision, gapEnd);
+    this.revision = revision + this.revisionOffset;
+    const past = new RevisionTimeline(this.savedState, this.savedRevisionTimes).truncateAt(revision);
+    this.supersededBytes = past.supersededBytes;
+    this.addSavedRevisionTimes(past.revisionTimes);
+  }
+
+  /** Verifies the backup's revision and content hash after its last part, if all of it is restored. */
   private verifyRevisionAndHash(): void {
-    const { savedState, savedContentHash, lastRevision, revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
-    checkContentMatchesHeader(savedState, lastRevision, savedContentHash);
+    const { savedState, savedContentHash, lastRevision, pastRevision } = this;
+    if (pastRevision === undefined) checkContentMatchesHeader(savedState, lastRevision, savedContentHash);
+    else this.endHistoryAt(pastRevision);
+    const { revision, clusterTimeMs, wallTimeMs, supersededBytes } = this;
     this.isComplete = true;
     const access =
       this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccessRecords, this.initialAccess);

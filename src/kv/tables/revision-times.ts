@@ -22,12 +22,12 @@ export interface RevisionTime {
 
 /** A write gets a timestamp of its own if the last one is at least this old. */
 export const revisionTimeIntervalMs = 1_000;
-const recordsMax = 8_192;
+export const revisionTimesMax = 8_192;
 /**
  * Thinning keeps timestamps about 1/`downsamplingResolution` of their age apart. At this resolution, a hundred years of
  * timestamps fit in the table.
  */
-const downsamplingResolution = 500;
+export const downsamplingResolution = 500;
 const storedValueBytes = 24 + checksumBytes;
 const recordBytes = storedValueBytes + 10;
 
@@ -60,7 +60,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     const time = { revision, clusterTimeMs, wallTimeMs, supersededBytes };
     this.times.push(time);
     this.addedSinceFlush.add(time);
-    if (this.times.length > recordsMax) this.downsample();
+    if (this.times.length > revisionTimesMax) this.downsample();
   }
 
   /** Drops the timestamps of compacted history. */
@@ -128,6 +128,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     this.addedSinceFlush.clear();
   }
 
+  /** `kv/backup/timeline.ts` relies on the distances that this leaves. */
   private downsample(): void {
     const nowMs = this.times.at(-1)?.clusterTimeMs ?? 0;
     const kept = new Set<RevisionTime>();
@@ -140,7 +141,7 @@ export class RevisionTimeTable implements ReplicatedTable {
     }
     // If only the wall clock advanced, thinning by cluster time frees nothing, so keep every second entry
     // instead.
-    const isEnough = kept.size < recordsMax;
+    const isEnough = kept.size < revisionTimesMax;
     // Always keep the first entry, which marks where coverage starts.
     this.retainWhere((time, at) => at === 0 || (isEnough ? kept.has(time) : at % 2 === 0));
   }

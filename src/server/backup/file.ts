@@ -1,16 +1,13 @@
 // Opens the backup file for a restore. A regular file is verified in full first, so a file that is truncated,
 // modified or written by newer software is rejected before any store is created.
 
-import { existsSync, rmdirSync } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
+import { decodeHeaderFrame } from '../../backup/decoder.js';
 import { decryptBackup } from '../../backup/encryption.js';
-import { corruptBackupError, FrameReader } from '../../backup/frames.js';
-import { decodeHeader } from '../../backup/header.js';
+import { FrameReader } from '../../backup/frames.js';
+import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkSupportedLevel, currentFormatSupport } from '../../kv/format-level.js';
-import { NodeDisk } from '../../storage/disk/node-disk.js';
-import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
-import { markRestore, unmarkRestore } from './restore-marker.js';
 import { checkDataLossAccepted } from './restore.js';
 
 const chunkBytes = 262_144;
@@ -24,32 +21,9 @@ export interface BackupFileOptions {
 
 /** Can be iterated once, and must always be closed. */
 export interface BackupFile extends AsyncIterable<Uint8Array> {
+  /** Absent until the file is verified, and so always for a pipe. */
+  readonly header?: BackupHeader | undefined;
   close(): Promise<void>;
-}
-
-/**
- * Like `openBackupFile`, but writes the restore marker first: verifying a large file is slow, and an
- * interruption must leave the marker. If the backup is rejected, the data directory is left as it was.
- */
-export async function openBackupToRestore(
-  path: string,
-  dataDirectory: string,
-  signal: AbortSignal,
-  options: BackupFileOptions = {},
-): Promise<BackupFile> {
-  const isNewDirectory = !existsSync(dataDirectory);
-  if (isNewDirectory) makePrivateDirectory(dataDirectory, () => undefined);
-  const disk = new NodeDisk(dataDirectory);
-  const isNewMarker = markRestore(disk);
-  try {
-    return await openBackupFile(path, signal, options);
-  } catch (error) {
-    if (isNewMarker && !signal.aborted) {
-      unmarkRestore(disk);
-      if (isNewDirectory) rmdirSync(dataDirectory);
-    }
-    throw error;
-  }
 }
 
 /**
@@ -62,15 +36,9 @@ export async function openBackupFile(
   signal: AbortSignal,
   { acceptDataLoss = false, identities = [] }: BackupFileOptions = {},
 ): Promise<BackupFile> {
-  const file = await open(path).catch(unreadableFileHandler(path));
+  const file = await openUnverifiedFile(path, signal, identities);
   try {
-    const stats = await file.stat().catch(unreadableFileHandler(path));
-    // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
-    const isPipe = !stats.isFile() && !stats.isDirectory();
-    const chunks = (): AsyncGenerator<Uint8Array, void> =>
-      decryptBackup(readChunks(file, path, isPipe, signal), identities);
-    if (!isPipe) await checkFrames(chunks(), acceptDataLoss);
-    return { [Symbol.asyncIterator]: chunks, close: () => file.close() };
+    return file.isPipe ? file : { ...file, header: await checkFrames(file, acceptDataLoss) };
   } catch (error) {
     await file.close();
     if (!KvorumError.is(error) || (error.code !== 'CORRUPT' && error.code !== 'FORMAT')) throw error;
@@ -80,19 +48,43 @@ export async function openBackupFile(
   }
 }
 
-/** Checksums cover every byte, so the frames need not be decompressed. */
-async function checkFrames(chunks: AsyncIterable<Uint8Array>, acceptDataLoss: boolean): Promise<void> {
+/** Opens a backup without reading it. Unless it is a pipe, each iteration reads it from its start. */
+export async function openUnverifiedFile(
+  path: string,
+  signal: AbortSignal,
+  identities: readonly string[],
+): Promise<BackupFile & { readonly isPipe: boolean }> {
+  const file = await open(path).catch(unreadableFileHandler(path));
+  try {
+    const stats = await file.stat().catch(unreadableFileHandler(path));
+    // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
+    const isPipe = !stats.isFile() && !stats.isDirectory();
+    const chunks = (): AsyncGenerator<Uint8Array, void> =>
+      decryptBackup(readChunks(file, path, isPipe, signal), identities);
+    return { [Symbol.asyncIterator]: chunks, close: () => file.close(), isPipe };
+  } catch (error) {
+    await file.close();
+    throw error;
+  }
+}
+
+/** Checksums cover every byte, so the frames need not be decompressed. Returns the header. */
+async function checkFrames(
+  chunks: AsyncIterable<Uint8Array>,
+  acceptDataLoss: boolean,
+): Promise<BackupHeader | undefined> {
   const frames = new FrameReader();
+  let header: BackupHeader | undefined;
   for await (const chunk of chunks) {
-    for (const { kind, compression, body, offset } of frames.push(chunk)) {
-      if (kind !== 'header' || compression !== 'plain') continue;
-      const header = decodeHeader(body);
-      if (typeof header === 'string') throw corruptBackupError(offset, header);
+    for (const frame of frames.push(chunk)) {
+      if (frame.kind !== 'header') continue;
+      header = decodeHeaderFrame(frame);
       checkSupportedLevel(header.formatLevel, currentFormatSupport, 'the backup has');
       checkDataLossAccepted(header, acceptDataLoss);
     }
   }
   frames.end();
+  return header;
 }
 
 async function* readChunks(
@@ -114,9 +106,9 @@ async function* readChunks(
   }
 }
 
-function unreadableFileHandler(path: string): (cause: unknown) => never {
+export function unreadableFileHandler(path: string): (cause: unknown) => never {
   return (cause) => {
     const message = `the backup ${path} cannot be read: ${(cause as Error).message}`;
-    throw new KvorumError('CONFIG', message, { cause });
+    throw new KvorumError('CONFIG', message, { details: { path }, cause });
   };
 }

@@ -21,7 +21,7 @@ import { systemClock } from '../platform.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
 import { restoreStore, type RestoredStore, type RestoreOptions } from './restore.js';
 
-export interface RestoreNodeOptions extends Pick<RestoreOptions, 'initialAccess'> {
+export interface RestoreNodeOptions extends Pick<RestoreOptions, 'initialAccess' | 'plan'> {
   readonly disk: Disk;
   readonly stores: StoreManager;
   readonly entropy: Entropy;
@@ -83,6 +83,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
     backup,
     options.acceptDataLoss,
     options.initialAccess,
+    options.plan,
   );
   const clusterId = toHex(entropy.bytes(randomIdBytes));
   const earlierIds = [...header.earlierIds, header.clusterId].slice(-fieldLimits.earlierClustersMax);
@@ -99,6 +100,7 @@ export function restoreAsInitialStore(
   backup: AsyncIterable<Uint8Array>,
   acceptDataLoss = false,
   initialAccess?: RestoreOptions['initialAccess'],
+  plan?: RestoreOptions['plan'],
 ): Promise<RestoredStore> {
   const chunks = backup[Symbol.asyncIterator]();
   const wallTimeMs = Math.round(systemClock.wallMs());
@@ -116,7 +118,7 @@ export function restoreAsInitialStore(
       wallTimeMs,
       read,
     };
-    restoreStore({ ...options, acceptDataLoss, initialAccess }, (error, restored) => {
+    restoreStore({ ...options, acceptDataLoss, initialAccess, plan }, (error, restored) => {
       if (restored === undefined) reject(error ?? new Error('nothing was restored'));
       else resolve(restored);
     });

@@ -7,6 +7,7 @@ import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
 import type { AccessChange } from '../../kv/access/model.js';
 import type { FormatSupport } from '../../kv/format-level.js';
+import type { RestorePlan } from '../../kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { ClosableStore, StoreManager } from '../../kv/store.js';
 
@@ -25,6 +26,8 @@ export interface RestoreOptions {
   readonly initialAccess?: readonly AccessChange[] | undefined;
   /** The newest revision of an earlier restore, if it is known. Otherwise only the clock separates two restores. */
   readonly issuedRevision?: number | undefined;
+  /** Default: the whole backup, with the default rule for revisions. */
+  readonly plan?: RestorePlan | undefined;
   /** Supplies the next bytes of the backup, or `undefined` at its end. */
   read(done: (error: Error | undefined, bytes: Uint8Array | undefined) => void): void;
 }
@@ -101,7 +104,7 @@ class RestoreRun {
 
   private applyPart(part: BackupPart): void {
     if (part.kind === 'header') {
-      const { wallTimeMs, formatSupport, initialAccess, issuedRevision } = this.options;
+      const { wallTimeMs, formatSupport, initialAccess, issuedRevision, plan } = this.options;
       checkDataLossAccepted(part.header, this.options.acceptDataLoss);
       this.header = part.header;
       this.writer = new RestoreWriter(
@@ -111,6 +114,7 @@ class RestoreRun {
         formatSupport,
         initialAccess,
         issuedRevision,
+        plan,
       );
     } else if (part.kind !== 'end') {
       this.writer?.addPart(part);

@@ -37,6 +37,8 @@ export interface BackupStats {
   readonly ageMs: Millis;
   /** When the newest verified backup was saved, in Unix milliseconds. */
   readonly savedMs: number | undefined;
+  /** The time that no backup covers between those that this process has saved and still keeps. */
+  readonly gapMs: Millis;
   /** Why the last attempt failed; `undefined` if it succeeded. */
   readonly failure: string | undefined;
 }
@@ -60,6 +62,8 @@ export class BackupScheduler {
   private lastSavedMs: number | undefined;
   /** On the monotonic clock: when the newest backup was saved, or else when the scheduler was created. */
   private intervalStartMs: Millis;
+  /** The uncovered time before each kept backup but the oldest. */
+  private readonly gapsMs: Millis[] = [];
   private lastFailure: string | undefined;
   private retryDelayMs = retryMsMin;
   private isStopped = false;
@@ -76,6 +80,7 @@ export class BackupScheduler {
       intervalMs: schedule.intervalMs,
       ageMs: clock.nowMs() - this.intervalStartMs,
       savedMs: lastSavedMs,
+      gapMs: this.gapsMs.reduce((sum, gapMs) => sum + gapMs, 0),
       failure: lastFailure,
     };
   }
@@ -137,6 +142,7 @@ export class BackupScheduler {
       if (!source.wasDataReplaced()) throw error;
     });
     if (saved === undefined) return nodeStartPollMs;
+    this.recordGapBefore(saved);
     this.recordNewestBackup(saved);
     const tookMs = Math.round(clock.nowMs() - startedMs);
     report({ kind: 'backupSaved', file: saved.file, revision: saved.header.revision, tookMs });
@@ -172,6 +178,11 @@ export class BackupScheduler {
       aborter.signal.throwIfAborted();
       arm();
     };
+  }
+
+  private recordGapBefore({ header: { historyStartMs = 0 } }: StoredBackup): void {
+    this.gapsMs.push(Math.max(0, historyStartMs - 1 - (this.lastSavedMs ?? Infinity)));
+    if (this.gapsMs.length >= this.options.schedule.keep) this.gapsMs.shift();
   }
 
   private recordNewestBackup({ header: { savedMs } }: StoredBackup<BackupOrigin>): void {

@@ -33,6 +33,7 @@ export interface MetricSource {
   /** Absent if the node writes no audit log. */
   readonly audit?: { readonly lostRecordCount: number } | undefined;
   readonly electionTimeoutMs?: Millis;
+  readonly historyKeepMs?: Millis;
   readonly version: string;
   /** The number of log lines that this process has dropped. */
   lostLogLineCount(): number;
@@ -252,6 +253,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'bytes',
     sourceModule: 'server/resources',
     read: ({ node }) => requiredDiskBytes(node.stateMachine?.dataBytes ?? estimateDataBytes(node.status().dbBytes)),
+  },
+  kvorum_history_keep_seconds: {
+    type: 'gauge',
+    help: 'The setting `history.keepMs`.',
+    unit: 'seconds',
+    sourceModule: 'server/config',
+    read: ({ historyKeepMs = NaN }) => historyKeepMs / 1_000,
   },
   kvorum_history_drops_total: {
     type: 'counter',
@@ -495,6 +503,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: 'seconds',
     sourceModule: 'server/backup',
     read: ({ backups }) => (backups?.stats.savedMs ?? 0) / 1_000,
+  },
+  kvorum_backup_gap_seconds: {
+    type: 'gauge',
+    help: 'Time that cannot be restored between the scheduled backups that this process has saved and still keeps.',
+    unit: 'seconds',
+    sourceModule: 'server/backup',
+    read: ({ backups }) => (backups?.stats.gapMs ?? 0) / 1_000,
   },
   kvorum_backup_failing: {
     type: 'gauge',
