@@ -256,3 +256,15 @@ test('a cluster without scheduled backups gets a warning that leaves the status 
   });
   expect(diagnosisLines(diagnosis)).toContain('warning: backups: no backup is scheduled on any node');
 });
+
+test.each<[Values, RegExp[]]>([
+  [{ kvorum_history_keep_seconds: 3_600 }, [/history is kept for 60 minutes.* at least 4500000/]],
+  [{ kvorum_history_keep_seconds: 4_500, kvorum_backup_gap_seconds: 0 }, []],
+  [{ kvorum_history_keep_seconds: 4_500, kvorum_backup_gap_seconds: 600 }, [/gaps of at least 10 minutes/]],
+])('gaps between backups get a warning that leaves the status ok: %j', (metrics, expected) => {
+  const { status, findings } = diagnose(observationWith({ metrics: { ...hourly, ...metrics } }));
+  expect([status, findings.map(({ message, advice }) => `${message} ${advice}`)]).toEqual([
+    'ok',
+    expected.map((pattern) => expect.stringMatching(pattern) as string),
+  ]);
+});

@@ -2,6 +2,7 @@
 
 import { estimateDataBytes, requiredDiskBytes } from '../../server/resources/disk-sizing.js';
 import { formatBytes } from '../terminal/output.js';
+import { findBackupGapProblems } from './backup-gaps.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';
 import {
   checkEachNode,
@@ -160,7 +161,8 @@ export function checkBackups({ nodes }: ClusterObservation): CheckResult {
   const result = checkScheduledBackups(nodes);
   // One node with a schedule is enough.
   const isScheduled = nodes.some(({ metrics }) => (metrics?.value('kvorum_backup_interval_seconds') ?? 0) > 0);
-  if (isScheduled || result.summary === undefined) return result;
+  if (isScheduled) return { ...result, problems: [...result.problems, ...findBackupGapProblems(nodes)] };
+  if (result.summary === undefined) return result;
   const where = nodes.every(({ metrics }) => metrics !== undefined) ? 'any node' : 'the nodes that responded';
   const advice = 'Set backup.directory in the cluster file, unless another job runs kvorum backup save.';
   return { ...result, problems: [{ ...warningProblem(`no backup is scheduled on ${where}`, advice), advisory: true }] };
