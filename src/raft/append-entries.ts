@@ -16,6 +16,7 @@ import type { LogEntry, LogIndex, NodeId, Term } from './types.js';
 export function followLeader(state: RaftState, leaderId: NodeId): Follower {
   const { role } = state;
   assert(role.name !== 'leader', () => `${leaderId} and ${state.nodeId} are both leaders of term ${state.currentTerm}`);
+  if (state.yieldedTermByRival.size > 0) state.yieldedTermByRival.clear();
   if (role.name === 'follower' && role.leaderId !== undefined) {
     assert(
       role.leaderId === leaderId,

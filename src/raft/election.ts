@@ -9,6 +9,7 @@ import { isBoundByLease } from './lease.js';
 import { sendResult } from './output.js';
 import { isMember, isVoter, listPeers, voteResult } from './quorum.js';
 import { appendAsLeader } from './replication.js';
+import { overtakeLaggingRival, retryAfterSplitVote, yieldToRival } from './rivals.js';
 import {
   becomeCandidate,
   becomeFollower,
@@ -117,13 +118,14 @@ export function resendVoteRequest(state: RaftState, role: PreCandidate | Candida
   else sendRequestVote(state, role, peer);
 }
 
-/** Handles a PreVote request. It never changes the term, the vote or the election timer. */
+/** Handles a PreVote request. It never changes the term or the vote. */
 export function handlePreVote(state: RaftState, message: PreVote): void {
   const voteGranted =
     message.term > state.currentTerm &&
     !state.isCatchingUp &&
     !isLeaderAlive(state) &&
     isUpToDate(state, message.lastLogIndex, message.lastLogTerm);
+  const refusal = voteGranted ? undefined : preVoteRejectionReason(state, message);
   sendResult(state, {
     kind: 'preVoteResult',
     from: state.nodeId,
@@ -133,8 +135,10 @@ export function handlePreVote(state: RaftState, message: PreVote): void {
     // (etcd#8243).
     term: voteGranted ? message.term : state.currentTerm,
     voteGranted,
-    refusal: voteGranted ? undefined : preVoteRejectionReason(state, message),
+    refusal,
   });
+  if (voteGranted) yieldToRival(state, message);
+  else if (refusal === 'logBehind') overtakeLaggingRival(state, message);
 }
 
 /**
@@ -210,6 +214,7 @@ export function handleRequestVoteResult(state: RaftState, message: RequestVoteRe
   if (role.name !== 'candidate') return;
   recordVote(state, role, message);
   countVotes(state, role);
+  if (message.refusal === 'voted') retryAfterSplitVote(state);
 }
 
 /** Rejects a vote request with a stale term, so that the sender learns the current one. */

@@ -59,6 +59,8 @@ export type Input = Timestamped &
     | { readonly kind: 'unfitSuccessors'; readonly peers: readonly NodeId[] }
     /** Until `untilMs`, a leader sends each new commit index to the peer at once: a hint for latency only. */
     | { readonly kind: 'peerAwaitsCommits'; readonly peer: NodeId; readonly untilMs: number }
+    /** What is known of the other voters has changed: a hint for timing, never for safety. */
+    | { readonly kind: 'voterTiming'; readonly timing: VoterTiming }
     /** The link to a peer was closed or refused: a hint for timing, never for safety. */
     | { readonly kind: 'peerDown'; readonly peer: NodeId }
     /** A link to a peer was opened. Messages in flight on the previous link are lost. */
@@ -82,6 +84,14 @@ export type Input = Timestamped &
     /** This member's log again holds everything that it may have acknowledged, so it may vote. */
     | { readonly kind: 'caughtUp' }
   );
+
+/** What a member needs to know of the connected voters to time its elections (rivals.ts). */
+export interface VoterTiming {
+  /** The longest round trip to any of them; 0 if none is known. */
+  readonly roundTripMsMax: number;
+  /** Those that run a release which never yields to a rival. */
+  readonly unyieldingVoters: readonly NodeId[];
+}
 
 export interface Proposal {
   readonly kind: EntryKind;

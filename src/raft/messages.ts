@@ -20,7 +20,7 @@ export interface PreVote extends Envelope {
   readonly lastLogTerm: Term;
 }
 
-/** The reason for a rejected vote. For diagnostics only. */
+/** The reason for a rejected vote. It is used for diagnostics and timing, never for safety. */
 export type VoteRejection = 'leaderAlive' | 'logBehind' | 'voted' | 'termOver' | 'catchingUp';
 
 /**

@@ -53,6 +53,7 @@ export class Progress {
   private currentMatchIndex: LogIndex = 0;
   private currentNextIndex: LogIndex;
   private isProbePending = false;
+  private hasSentProbeEntries = false;
   private currentResetCount = 0;
 
   /**
@@ -93,6 +94,11 @@ export class Progress {
     return this.currentMode === 'replicate' && this.currentMatchIndex + 1 < this.currentNextIndex;
   }
 
+  /** Whether the entries at nextIndex were sent in a probe that has had no response yet. */
+  get isProbeRepeated(): boolean {
+    return this.hasSentProbeEntries;
+  }
+
   /** Whether a message whose first entry has `bytes` may be sent now. */
   canSend(bytes: number, limits: WindowLimits): boolean {
     if (this.currentMode === 'snapshot') return false;
@@ -110,6 +116,7 @@ export class Progress {
     );
     if (this.currentMode === 'probe') {
       this.isProbePending = true;
+      this.hasSentProbeEntries = true;
       return;
     }
     this.currentNextIndex = lastIndex + 1;
@@ -155,14 +162,12 @@ export class Progress {
   }
 
   /**
-   * Probes from matchIndex, because messages in flight may be lost. If that index was truncated, the peer may
-   * still have more, so this probes at the end of the log, as a new leader does.
+   * Probes from matchIndex, because messages in flight may be lost. If the peer has acknowledged nothing yet,
+   * or that index was truncated, it may have much more, so this probes at the end of the log, as a new leader does.
    */
   becomeProbe(): void {
-    this.enterMode(
-      'probe',
-      this.currentMatchIndex >= this.logBounds.baseIndex ? this.currentMatchIndex + 1 : this.logBounds.lastIndex + 1,
-    );
+    const isMatchUsable = this.currentMatchIndex >= Math.max(1, this.logBounds.baseIndex);
+    this.enterMode('probe', isMatchUsable ? this.currentMatchIndex + 1 : this.logBounds.lastIndex + 1);
   }
 
   /** Stops sending until the peer responds again. A snapshot transfer continues. */
@@ -216,6 +221,7 @@ export class Progress {
     this.currentMode = mode;
     this.currentNextIndex = nextIndex;
     this.isProbePending = false;
+    this.hasSentProbeEntries = false;
     this.inFlight.clear();
   }
 }

@@ -156,6 +156,9 @@ export class Raft {
       // Assume that the previous process made a lease promise just before it stopped.
       leasePromisedUntilMs: options.usesLeaderLease === true ? nowMs + config.electionTimeoutMsMin : -Infinity,
       deferCampaignUntilMs: undefined,
+      voterTiming: { roundTripMsMax: 0, unyieldingVoters: [] },
+      yieldedTermByRival: new Map(),
+      yieldsUntilMs: -Infinity,
       hasHardStateChanged: false,
       commitIndex,
       lastOutputCommitIndex: Math.min(commitIndex, recoveredState.hardState.commitIndex),
@@ -218,6 +221,9 @@ export class Raft {
         break;
       case 'transferLeadership':
         startTransfer(state, input.to);
+        break;
+      case 'voterTiming':
+        state.voterTiming = input.timing;
         break;
       case 'peerDown':
         this.onPeerDown(input.peer);

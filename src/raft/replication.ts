@@ -158,8 +158,9 @@ function sendAppend(state: RaftState, progress: Progress): boolean {
   // The size of an entry on disk is unknown, so it is read only when the window can take a full message.
   const firstBytes = log.entry(firstIndex)?.payload.length ?? config.appendBytesMax;
   if (!progress.canSend(firstBytes, config)) return false;
-  if (isProbe && !inMemory) {
-    // A probe needs no entries, and reading them from disk would often be wasted.
+  if (isProbe && (!inMemory || progress.isProbeRepeated)) {
+    // A probe needs no entries. Reading them from disk would often be wasted, and so would sending them again: the
+    // heartbeats that queued behind a large probe get their responses before it does, and each allows another probe.
     sendAppendEntriesMessage(state, progress, []);
     progress.onProbeSent();
     return false;

@@ -7,6 +7,7 @@ import type { ApplyQueue } from './apply-queue.js';
 import type { OutstandingBatches } from './byte-window.js';
 import type { RaftConfig } from './config.js';
 import type { ConfigurationHistory } from './configurations.js';
+import type { VoterTiming } from './io.js';
 import type { Log } from './log.js';
 import type { OutputCollector } from './output.js';
 import type { Progress } from './progress.js';
@@ -59,6 +60,11 @@ export interface RaftState {
    * cleared when the member learns of a leader.
    */
   deferCampaignUntilMs: number | undefined;
+  voterTiming: VoterTiming;
+  /** For each voter that this member has yielded to since it last heard from a leader, the term of that pre-vote. */
+  readonly yieldedTermByRival: Map<NodeId, Term>;
+  /** The end of the last wait for a rival (rivals.ts). */
+  yieldsUntilMs: number;
   /** Whether currentTerm or votedFor changed in this step. */
   hasHardStateChanged: boolean;
   /** "index of highest log entry known to be committed (…increases monotonically)". At most lastIndex. */

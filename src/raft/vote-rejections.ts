@@ -1,5 +1,5 @@
-// Records each voter's latest response to a vote request, to explain why there is no leader. For diagnostics
-// only.
+// Records each voter's latest response to a vote request, to explain why there is no leader and to time
+// retries (rivals.ts).
 
 import type { VoteRejection } from './messages.js';
 import type { NodeId } from './types.js';

@@ -224,4 +224,62 @@ export const electionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'E6',
+    name: 'the survivors of a leader neither yield to each other nor retry after a split vote',
+    test: { file: 'test/sim/failover.slow.test.ts', name: 'every failover of seed 20 ends within its limit' },
+    edits: [
+      {
+        file: 'raft/election.ts',
+        find: 'if (voteGranted) yieldToRival(state, message);',
+        replace: 'if (voteGranted) void yieldToRival;',
+      },
+      { file: 'raft/election.ts', find: 'retryAfterSplitVote(state);', replace: 'void retryAfterSplitVote;' },
+    ],
+  },
+  {
+    id: 'E6b',
+    name: 'a rival that cannot win holds a member back forever',
+    test: { file: 'test/raft/rivals.test.ts', name: 'waits for its sender, but only once per term' },
+    edits: [
+      {
+        file: 'raft/rivals.ts',
+        find: '  if (yieldedTermByRival.get(rival.from) === rival.term) return;\n',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'E6c',
+    name: 'a split vote waits for an election timeout',
+    test: {
+      file: 'test/raft/rivals.test.ts',
+      name: 'after a split vote, a leader is elected within a few round trips',
+    },
+    edits: [{ file: 'raft/election.ts', find: 'retryAfterSplitVote(state);', replace: 'void retryAfterSplitVote;' }],
+  },
+  {
+    id: 'E6d',
+    name: 'the member with the longest log does not ask again',
+    test: { file: 'test/raft/rivals.test.ts', name: 'the member with the longest log asks again' },
+    edits: [
+      {
+        file: 'raft/election.ts',
+        find: 'overtakeLaggingRival(state, message);',
+        replace: 'void overtakeLaggingRival;',
+      },
+    ],
+  },
+  {
+    id: 'E6e',
+    name: "a dead leader's last messages cancel the early election",
+    test: { file: 'test/sim/failover.slow.test.ts', name: 'every failover of seed 17 ends within its limit' },
+    edits: [
+      {
+        file: 'server/replica/replica.ts',
+        find: 'if (isLeaderGone) this.loop',
+        replace: 'if (isLeaderGone && false) this.loop',
+      },
+    ],
+  },
 ];

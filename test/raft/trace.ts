@@ -74,6 +74,8 @@ export function inputText(input: VirtualInput): string {
       return `${input.peer} awaits commits`;
     case 'peerApplied':
       return `learns that ${input.peer} has applied ${input.index}`;
+    case 'voterTiming':
+      return `learns that a round trip takes up to ${input.timing.roundTripMsMax} ms`;
     case 'peerDown':
       return `the link to ${input.peer} breaks`;
     case 'peerUp':

@@ -43,6 +43,7 @@ import { RaftLoop, type Leadership, type RaftOutputHandler } from './loop.js';
 import { ExpiryProposer } from './expiry.js';
 import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
+import { VoterTimingFeed } from './voter-timing.js';
 import { HealthMonitor } from './health-monitor.js';
 
 export interface ReplicaOptions extends ReplicaDependencies, InitRaftOptions {
@@ -69,6 +70,7 @@ export class Replica implements RaftOutputHandler {
   private readonly clusterClock: ClusterClock;
   private readonly leaseGuard: LeaderLeaseGuard;
   private readonly readBarrier: ReadBarrier;
+  private readonly voterTiming: VoterTimingFeed;
   private tickTimer: TimerHandle | undefined;
   private readonly expiryProposer: ExpiryProposer;
   private readonly logRetention: LogRetention;
@@ -107,6 +109,7 @@ export class Replica implements RaftOutputHandler {
     options.view.setConfiguration(this.raft.configuration, this.raft.configurationIndex);
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.leaseGuard = new LeaderLeaseGuard(context);
+    this.voterTiming = new VoterTimingFeed(context);
     this.observeTimestamps(options.recoveredState.log.recentEntries);
     this.historyDropper = new HistoryDropper(context);
     this.freeSpace = this.createFreeSpaceGuard();
@@ -491,6 +494,7 @@ export class Replica implements RaftOutputHandler {
     this.clusterClock.commitThrough(this.raft.commitIndex);
     this.leaseGuard.checkClocks();
     this.context.peers.sendPings();
+    this.voterTiming.update();
     this.availability.tick();
     this.freeSpace.check();
     if (this.raft.role === 'leader' && this.freeSpace.tryBeginLeaderTransfer()) this.transferOnLowDisk();

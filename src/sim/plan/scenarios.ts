@@ -10,6 +10,7 @@ import { membershipChurn } from './scenarios/churn.js';
 import { lostCommittedEntries, divergedStateMachines } from './scenarios/divergence.js';
 import type { Knobs, Plan, PlannedOperation } from './plan.js';
 import { highLatency, slowDisks, cpuStarvation, leaderKilledWhileStalled } from './scenarios/slowness.js';
+import { failoversBetweenRegions } from './scenarios/regions.js';
 import { faultsUnderVerdicts } from './scenarios/verdicts.js';
 import { bothDirections, isolateNode, routesBetween } from './topologies.js';
 import { fastTiming, aggressiveTiming } from './timings.js';
@@ -46,6 +47,7 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   otherStates: [1, divergedStateMachines],
   churn: [8, membershipChurn],
   verdicts: [2, faultsUnderVerdicts],
+  regions: [2, failoversBetweenRegions],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);

@@ -116,6 +116,7 @@ export class CoverageCounter {
       case 'peerApplied':
       case 'unfitSuccessors':
       case 'peerAwaitsCommits':
+      case 'voterTiming':
       case 'peerDown':
       case 'peerUp':
       case 'snapshotEnded':

@@ -125,7 +125,8 @@ export function steadyLoad(random: Prng, plan: Plan, safetyMs: number): Omit<Slo
   };
 }
 
-function killFault(atMs: number, downMs: number): Fault {
+/** Kills the leader's process. */
+export function killFault(atMs: number, downMs: number): Fault {
   const fates = { unsynced: 'all', entries: 'all', machine: 'kill' } as const;
   return { kind: 'crash', atMs, node: leaderPlaceholder.position, downMs, afterEffects: 0, ...fates };
 }

@@ -139,12 +139,15 @@ export class Connection {
     else this.notifyClosed(direction.to, this.arrivalUs(direction, 0) - this.context.scheduler.nowUs);
   }
 
-  /** The process at this end died; the other end learns it after `delayUs`. */
+  /** The process at this end died; the other end learns it after `delayUs`, or later on a slowed route. */
   onProcessDied(end: Endpoint, delayUs: number): void {
     end.isOpen = false;
     this.isBroken = true;
-    const other = this.directionFrom(end).to;
-    if (other.isOpen) this.notifyClosed(other, delayUs);
+    const { to: other, route, lastDeliveryUs } = this.directionFrom(end);
+    // The kernel still sends what the process wrote, so an idle connection closes before a busy one.
+    const drainUs = lastDeliveryUs - this.context.scheduler.nowUs;
+    const routeUs = route.conditions === undefined ? 0 : Math.max(route.conditions.latencyUsMin, drainUs);
+    if (other.isOpen) this.notifyClosed(other, Math.max(delayUs, routeUs));
     else this.context.removeConnection(this);
   }
 
