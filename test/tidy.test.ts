@@ -34,6 +34,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   base: { code: [], modules: ['node:buffer', 'node:dns', 'node:zlib'] },
   raft: { code: ['base'], modules: [] },
   kv: { code: ['base'], modules: [] },
+  http2: { code: ['base'], modules: [] },
   wire: {
     code: ['base'],
     types: ['raft', 'kv'],
@@ -71,6 +72,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   },
   transport: {
     code: ['base', 'wire', 'certificates'],
+    types: ['http2'],
     modules: ['node:crypto', 'node:http', 'node:https', 'node:net', 'node:stream', 'node:tls', 'ws'],
   },
   server: {
@@ -89,7 +91,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:crypto', 'croner'],
   },
   gateway: {
-    code: ['base', 'kv', 'wire', 'certificates', 'backup', 'transport', 'server', 'kit'],
+    code: ['base', 'kv', 'wire', 'certificates', 'backup', 'http2', 'transport', 'server', 'kit'],
     files: clientEntries,
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
@@ -157,7 +159,7 @@ const entryPoints = [
   // Preloaded into the nodes of a chaos run.
   'src/chaos/faults/storage-preload.ts',
 ];
-const pureDirectories = ['raft', 'kv', 'wire'];
+const pureDirectories = ['raft', 'kv', 'wire', 'http2'];
 const bannedInPureDirectories = new Set(
   'Date process performance crypto setTimeout setInterval setImmediate queueMicrotask Promise'.split(' '),
 );

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { Identity, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
-import { Http2Connection, InputScheduler } from './http2-connection.js';
+import { Http2Scheduler, Http2Socket } from './http2-socket.js';
 
 export interface ProtocolSwitchOptions {
   /** How long a connection may take to show its protocol. */
@@ -19,11 +19,11 @@ const http2Preface = Buffer.from('PRI * HTTP/2.0');
 
 export class ProtocolSwitch {
   /** Receives the HTTP/2 connections. Without it, every connection is HTTP/1.1. */
-  onHttp2: ((connection: Http2Connection) => void) | undefined;
-  readonly connections = new Set<Http2Connection>();
+  onHttp2: ((connection: Http2Socket) => void) | undefined;
+  readonly connections = new Set<Http2Socket>();
   private readonly options: ProtocolSwitchOptions;
   private readonly undecidedSockets = new Set<Socket>();
-  private readonly inputScheduler = new InputScheduler();
+  private readonly scheduler = new Http2Scheduler();
 
   constructor(options: ProtocolSwitchOptions) {
     this.options = options;
@@ -40,10 +40,13 @@ export class ProtocolSwitch {
       this.undecidedSockets.delete(socket);
       socket.off('data', onData).off('end', destroy).off('close', stopWaiting);
     };
-    const timer = setTimeout(() => {
+    const onTimeout = (): void => {
+      if (!this.undecidedSockets.has(socket)) return;
       stopWaiting();
       rejectConnection(socket, 408, `no request arrived within ${timeoutMs} ms`);
-    }, timeoutMs);
+    };
+    // After a pause of the process, timers fire before the input that arrived meanwhile is read.
+    const timer = setTimeout(() => setImmediate(onTimeout), timeoutMs);
     const onData = (part: Buffer): void => {
       head = head.length === 0 ? part : Buffer.concat([head, part]);
       const length = Math.min(head.length, http2Preface.length);
@@ -66,15 +69,15 @@ export class ProtocolSwitch {
 
   private serveHttp2(socket: Socket): void {
     const { getIdentity, idleAfterMs, admit } = this.options;
-    const connection = new Http2Connection({
+    const connection = new Http2Socket({
       socket,
       identity: getIdentity(socket),
-      inputScheduler: this.inputScheduler,
+      scheduler: this.scheduler,
       idleAfterMs,
       admit: (usage) => admit(socket, usage),
     });
     this.connections.add(connection);
-    connection.stream.once('close', () => this.connections.delete(connection));
+    void connection.closed.then(() => this.connections.delete(connection));
     this.onHttp2?.(connection);
   }
 }

@@ -1,8 +1,8 @@
-// The output of one connection or HTTP/2 stream, for messages with parts that many connections share.
+// The output of one connection, for messages with parts that many connections share.
 //
-// TLS and `node:http2` copy whatever they are given, and keep the copy until the reader takes it. A shared
-// part is therefore written a slice at a time, each after the previous one has left. Other output keeps its
-// order, and does not wait unless it follows a shared part.
+// TLS copies whatever it is given, and keeps the copy until the reader takes it. A shared part is therefore
+// written a slice at a time, each after the previous one has left. Other output keeps its order, and does not
+// wait unless it follows a shared part.
 
 import type { Socket } from 'node:net';
 import { joinSmallParts, sharedEncodingBytesMin } from '../base/sharing.js';

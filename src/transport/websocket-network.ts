@@ -23,7 +23,7 @@ import { toOrigin, type SlotKind } from './admission.js';
 import type { ApiConnection } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
-import type { Http2Connection } from './http2-connection.js';
+import type { Http2Socket } from './http2-socket.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
 import { OutputReservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
@@ -117,7 +117,7 @@ export class WebSocketNetwork implements Network {
   }
 
   /** Passes every connection that begins with the HTTP/2 preface to `accept`. */
-  serveHttp2(accept: (connection: Http2Connection) => void): void {
+  serveHttp2(accept: (connection: Http2Socket) => void): void {
     this.listener.protocolSwitch.onHttp2 = accept;
   }
 
@@ -375,7 +375,7 @@ export class WebSocketNetwork implements Network {
     this.report({ kind: 'buffersFull', heldBytes: totalBytes, bytesMax, closed: holders.length });
   }
 
-  private *bufferHolders(): Iterable<Link | ApiConnection | Http2Connection> {
+  private *bufferHolders(): Iterable<Link | ApiConnection | Http2Socket> {
     yield* this.listener.protocolSwitch.connections;
     yield* this.listener.apiMounts.connections;
     for (const link of this.links.values()) {

@@ -21,9 +21,11 @@ import {
   type ResponseStream,
 } from '../../src/gateway/etcd/service.js';
 import { systemClock } from '../../src/server/platform.js';
-import { Http2Connection } from '../../src/transport/http2-connection.js';
+import { Http2Socket } from '../../src/transport/http2-socket.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
+import { ProtocolSwitch } from '../../src/transport/protocol-switch.js';
 import { PerTickCounter } from '../gateway/etcd/per-tick-counter.js';
+import * as wire from '../http2/peer.js';
 import { startNode, stopAll } from '../transport/harness.js';
 import { aWhile, until } from '../waiting.js';
 
@@ -34,6 +36,7 @@ const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const cleanups: (() => unknown)[] = [];
 
 afterEach(async () => {
+  vi.useRealTimers().restoreAllMocks();
   for (const cleanup of cleanups.splice(0)) cleanup();
   await stopAll();
 });
@@ -60,15 +63,28 @@ async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, t
     limits: { prefaceTimeoutMs: 60_000, ...limits },
   });
   const node = await startNode({ limits: { httpTimeoutMs: 60_000, ...transport } });
-  node.network.serveHttp2((connection) => grpc.accept(connection));
+  const sockets: Http2Socket[] = [];
+  node.network.serveHttp2((socket) => (sockets.push(socket), grpc.accept(socket)));
   cleanups.push(() => grpc.close());
   const dial = (): ClientHttp2Session => {
     const session = connect(`http://${node.address}`).on('error', () => undefined);
     cleanups.push(() => session.destroy());
     return session;
   };
-  return { calls, dial, port: node.port };
+  return { calls, dial, grpc, sockets, port: node.port };
 }
+
+/** A client that sends raw bytes. `received` describes the frames that have arrived. */
+async function dialRaw(port: number, input: Buffer, allowHalfOpen = false) {
+  const socket = connectTcp({ port, host: '127.0.0.1', noDelay: true, allowHalfOpen }).on('error', () => undefined);
+  cleanups.push(() => socket.destroy());
+  const chunks: Buffer[] = [];
+  await once(socket, 'connect');
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk)).write(input);
+  return { socket, received: () => wire.parseFrames(Buffer.concat(chunks)).map(wire.describeFrame) };
+}
+
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function open(session: ClientHttp2Session, path: string, headers: OutgoingHttpHeaders = {}): ClientHttp2Stream {
   const all = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', ...headers };
@@ -108,7 +124,7 @@ test('a malformed call gets its status without being dispatched, and the connect
     [request, { ':path': '/etcdserverpb.KV/RangeStream' }, /^12 unknown method/],
     [request, { origin: 'https://example.com' }, /^7 .*Origin/],
     [request, { 'content-type': 'text/plain' }, /^HTTP 415$/],
-    [request, { padding: 'x'.repeat(30_000) }, /^reset/],
+    [request, { padding: 'x'.repeat(30_000) }, /^8 .*metadata exceeds the limit of 16384 bytes$/],
   ] as const) {
     expect(await call(session, body, headers)).toMatch(status);
   }
@@ -313,34 +329,122 @@ test('a connection that stalls in its preface, or sends noise after it, is close
 });
 
 test('a preface that waits behind the input of others does not time out', async () => {
-  const { dial } = await serve({ limits: { prefaceTimeoutMs: 20 } });
-  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverInputChunk').mockReturnValue(0);
-  const timeouts = vi.spyOn(Http2Connection.prototype, 'hasWaitingInput', 'get');
-  cleanups.push(() => vi.restoreAllMocks());
+  const { dial, sockets } = await serve({ limits: { prefaceTimeoutMs: 20 } });
+  const step = vi.spyOn(Http2Socket.prototype, 'step').mockReturnValue(0);
+  const refresh = vi.spyOn(GrpcServer.prototype as unknown as { onPrefaceTimeout(): void }, 'onPrefaceTimeout');
   const session = dial();
-  let isClosed = false;
-  session.once('close', () => (isClosed = true));
-  await until(() => isClosed || timeouts.mock.calls.length >= 2, 'two preface timeouts');
-  expect(isClosed).toBe(false);
-  const [connection] = deliver.mock.contexts as Http2Connection[];
-  deliver.mockRestore();
-  connection?.stream.emit('resume');
+  await until(() => session.destroyed || refresh.mock.calls.length >= 2, 'two preface timeouts');
+  step.mockRestore();
+  sockets[0]?.wake();
   expect(await call(session, request)).toBe('0');
 });
 
+test.each([
+  ['its first bytes', 0],
+  ['the rest of its preface', 16],
+])('a pause of the process does not close a connection that has sent %s meanwhile', async (_name, sentBytes) => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  const route = vi.spyOn(ProtocolSwitch.prototype, 'route');
+  const { port, sockets } = await serve();
+  const input = Buffer.concat([wire.preface, wire.settings()]);
+  const { socket, received } = await dialRaw(port, input.subarray(0, sentBytes));
+  while (sentBytes === 0 ? route.mock.calls.length === 0 : sockets.length === 0) await nextTick();
+  // Real timers fire before the loop polls its sockets, as these do when they fire at the end of a tick.
+  await nextTick();
+  socket.write(input.subarray(sentBytes));
+  vi.advanceTimersByTime(60_000).useRealTimers();
+  await until(() => socket.destroyed || received().includes('SETTINGS ack'), 'the settings to be read');
+  socket.write(wire.ping());
+  await until(() => socket.destroyed || received().includes('PING ack 12345678'), 'the ping to be read');
+  expect(socket.destroyed).toBe(false);
+});
+
 test('a connection is not read while its input waits, and is read again afterwards', async () => {
-  const { dial } = await serve();
+  const { dial, sockets } = await serve();
   const session = dial();
   expect(await call(session, request)).toBe('0');
-  const deliver = vi.spyOn(Http2Connection.prototype, 'deliverInputChunk').mockReturnValue(0);
-  cleanups.push(() => vi.restoreAllMocks());
+  const step = vi.spyOn(Http2Socket.prototype, 'step').mockReturnValue(0);
   const outcome = call(session, encodeFrame('PutRequest', { key: 'a', value: Buffer.alloc(200_000) }));
-  const connection = await until(() => deliver.mock.contexts[0] as Http2Connection | undefined, 'input');
-  await until(() => connection['socket'].isPaused(), 'the socket to be paused');
-  deliver.mockRestore();
-  connection.stream.emit('resume');
+  await until(() => sockets[0]?.['socket'].isPaused(), 'the socket to be paused');
+  step.mockRestore();
+  sockets[0]?.wake();
   expect(await outcome).toBe('0');
 });
+
+test('a client that floods is told why, and its connection is closed although it keeps sending', async () => {
+  const { port, sockets } = await serve();
+  const { socket, received } = await dialRaw(port, Buffer.concat([wire.preface, wire.settings()]), true);
+  const pings = Buffer.concat(Array.from({ length: 4_000 }, () => wire.ping()));
+  await until(() => (socket.write(pings), sockets[0]?.isClosed), 'the connection to be closed');
+  expect(received().at(-1)).toBe('GOAWAY 0 ENHANCE_YOUR_CALM');
+});
+
+test('a drain serves the calls in flight, sends their whole responses, and refuses new connections', async () => {
+  const response = { prev_kv: { value: Buffer.alloc(3_000_000, 'x') } };
+  const { dial, grpc, port } = await serve({ unary: () => Promise.resolve(response) });
+  const session = dial();
+  await call(session, request);
+  // The request is written only after the server has begun to drain.
+  const stream = open(session, put).end(request);
+  const drained = grpc.drain();
+  const [body, [trailers]] = await Promise.all([buffer(stream), once(stream, 'trailers')]);
+  expect(body.equals(encodeFrame('PutResponse', response))).toBe(true);
+  expect(trailers).toMatchObject({ 'grpc-status': '0' });
+  await drained;
+  const { socket, received } = await dialRaw(port, Buffer.concat([wire.preface, wire.settings()]));
+  await until(() => socket.destroyed, 'the new connection to be closed');
+  expect(received()).toEqual([]);
+});
+
+test('a drain ends although a client neither confirms it nor closes its connection', async () => {
+  const { grpc, port } = await serve({ limits: { goAwayWaitMs: 20 } });
+  const { received } = await dialRaw(port, Buffer.concat([wire.preface, wire.settings()]), true);
+  await until(() => received().includes('SETTINGS ack'), 'the settings');
+  await grpc.drain();
+  await until(() => received().at(-1) === 'GOAWAY 0 NO_ERROR', 'the last GOAWAY');
+});
+
+test('calls that a stop cuts short are unavailable, and only one that was not dispatched is refused', async () => {
+  const never = (): Promise<never> => new Promise(() => undefined);
+  const { dial, grpc, calls } = await serve({ unary: never, stream: never });
+  const session = dial();
+  const streams = [open(session, put).end(request), open(session, watch), open(session, put)];
+  const outcomes = streams.map(outcomeOf);
+  await until(() => calls.length === 2, 'the calls');
+  await new Promise((resolve) => session.ping(resolve));
+  grpc.close();
+  expect(await Promise.all(outcomes)).toEqual([
+    '14 etcdserver: request timed out',
+    '14 etcdserver: server stopped',
+    `reset ${constants.NGHTTP2_REFUSED_STREAM}`,
+  ]);
+});
+
+test.each(['drain', 'close'] as const)(
+  'a call that fails within a message after %s ends with its connection',
+  async (stop) => {
+    let fail: (error: unknown) => void = () => undefined;
+    async function* parts(): AsyncGenerator<object> {
+      yield { header: {} };
+      await new Promise((_resolve, reject) => (fail = reject));
+    }
+    const unary = () => Promise.resolve(new ChunkedResponse(100, parts()));
+    const { grpc, port } = await serve({ unary, limits: { goAwayWaitMs: 0 } });
+    const fields = Object.entries({
+      ':method': 'POST',
+      ':scheme': 'http',
+      ':path': put,
+      'content-type': 'application/grpc',
+    });
+    const input = [wire.preface, wire.settings(), wire.headers(1, 0, fields), wire.data(1, request, wire.endStream)];
+    const { socket, received } = await dialRaw(port, Buffer.concat(input));
+    await until(() => received().includes('DATA 1 7'), 'the first part');
+    void grpc[stop]();
+    fail(etcdErrors.stopped);
+    await until(() => socket.destroyed, 'the connection to be closed');
+    expect(received().filter((text) => /^(HEADERS|RST_STREAM)/.test(text))).toEqual(['HEADERS 1']);
+  },
+);
 
 test('the protocol is recognised when its first bytes arrive one by one', async () => {
   const { port } = await serve();

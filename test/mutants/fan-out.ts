@@ -55,27 +55,11 @@ const rows: readonly (readonly [
   ],
   [
     'a gRPC call ends before its queued responses',
-    'gateway/etcd/grpc/exchange.ts',
-    'if (this.sendQueue?.isEmpty !== false) stream.end();',
-    'stream.end();',
+    'http2/sender.ts',
+    'outbox.queuedBytes === 0 && outbox.trailers !== undefined',
+    'outbox.trailers !== undefined',
     'test/e2e/etcd-grpc.test.ts',
     'shared responses arrive whole and in order, before the status',
-  ],
-  [
-    'cancelled reads count towards a limit of their connection',
-    'gateway/etcd/grpc/server.ts',
-    'maxSessionMemory: sessionMemoryUnlimited,',
-    'maxSessionMemory: 256,',
-    'test/e2e/etcd-grpc.test.ts',
-    'cancelled reads do not use up a connection',
-  ],
-  [
-    'a delayed PING ACK is written within a frame',
-    'transport/http2-output.ts',
-    'isAckDue && this.isBetweenFrames',
-    'isAckDue',
-    'test/transport/http2-output.test.ts',
-    'a PING ACK never interrupts a frame',
   ],
 ];
 

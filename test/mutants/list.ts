@@ -27,6 +27,7 @@ import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
 import { fanOutMutants } from './fan-out.js';
+import { http2Mutants } from './http2.js';
 import { heldResponseMutants } from './held-responses.js';
 import { formatLevelMutants } from './format-levels.js';
 import { divergenceMutants } from './divergence.js';
@@ -81,6 +82,7 @@ export const mutants: readonly Mutant[] = [
   ...compactionMutants,
   ...watchMutants,
   ...fanOutMutants,
+  ...http2Mutants,
   ...heldResponseMutants,
   ...leaseMutants,
   ...lockMutants,

@@ -7,7 +7,6 @@ import protobuf from 'protobufjs';
 import { describe, expect, test } from 'vitest';
 import { EtcdError, etcdErrors } from '../../../src/gateway/etcd/errors.js';
 import { encodeStatusMessage, framePrefix, FrameReader, parseTimeout } from '../../../src/gateway/etcd/grpc/framing.js';
-import { AuthorityFilter } from '../../../src/gateway/etcd/grpc/authority.js';
 import { parseBody } from '../../../src/gateway/etcd/json/body.js';
 import { decodeMessage, encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { fromJson, toJson } from '../../../src/gateway/etcd/proto/json.js';
@@ -176,27 +175,6 @@ describe('gRPC framing', () => {
       } catch (error) {
         return error instanceof EtcdError;
       }
-    });
-    fc.assert(property, runs);
-  });
-
-  test('the authority filter keeps the decoded length, and changes nothing else however the input is cut', () => {
-    const frame = (type: number, payload: Uint8Array) =>
-      Buffer.concat([Buffer.of(0, 0, payload.length, type, 4, 0, 0, 0, 1), payload]);
-    // The Huffman code of www.example.com, from RFC 7541 C.4.1.
-    const headers = Buffer.from('828684418cf1e3c2e5f23a6ba0ab90f4ff', 'hex');
-    const blanked = Buffer.concat([Buffer.from('828684410f', 'hex'), Buffer.alloc(15, 'x')]);
-    const property = fc.property(fc.uint8Array({ maxLength: 60 }), cuts, (noise, sizes) => {
-      const filter = new AuthorityFilter();
-      const before = [Buffer.alloc(24), frame(0, headers), frame(0, noise)];
-      const input = Buffer.concat([...before, frame(1, headers), frame(1, noise), frame(1, headers)]);
-      const output: Uint8Array[] = [];
-      for (let at = 0; at < input.length;) {
-        output.push(filter.filter(input.subarray(at, (at += sizes[output.length % sizes.length] ?? 1))));
-      }
-      const all = Buffer.concat(output);
-      const last = frame(1, blanked);
-      return all.indexOf(Buffer.concat([...before, last])) === 0 && all.subarray(-last.length).equals(last);
     });
     fc.assert(property, runs);
   });

@@ -3,10 +3,9 @@
 // A call that was dispatched never ends with REFUSED_STREAM, because gRPC clients repeat such calls by
 // themselves and a write would be applied twice.
 
-import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
-import { Duplex } from 'node:stream';
-import type { SharedSendBuffer } from '../../../transport/buffer-budget.js';
-import { SendQueue } from '../../../transport/send-queue.js';
+import { joinSmallParts, sharedEncodingBytesMin } from '../../../base/sharing.js';
+import { encodeHeaderBlock } from '../../../http2/hpack.js';
+import type { Http2Stream, StreamListener } from '../../../http2/stream.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
@@ -19,30 +18,15 @@ import { encodeFrame, encodeStatusMessage, framePrefix, FrameReader } from './fr
 type Request = MethodRequest<MethodName>;
 type Response = MethodResponse<MethodName>;
 
-const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' } as const;
-/** Node copies these options and sets `endStream` on the copy, which is slow if the property is new. */
-const responseOptions = { endStream: false, waitForTrailers: true, sendDate: false } as const;
-const noTrailersResponseOptions = { ...responseOptions, waitForTrailers: false } as const;
-const okTrailers = { 'grpc-status': '0' } as const;
-/**
- * `okTrailers` as an HPACK literal that is not indexed (RFC 7541 §6.2.2). It ends each stream that sends no trailers.
- * It first sets the dynamic table's size to 0, because a size update must follow if the client lowers its limit (§4.2).
- */
-export const encodedOkTrailers = Buffer.from('\x20\x00\x0bgrpc-status\x010', 'latin1');
+const responseHeaders = encodeHeaderBlock({ ':status': '200', 'content-type': 'application/grpc' });
+const okTrailers = encodeHeaderBlock({ 'grpc-status': String(grpcCodes.OK) });
 /** A stream with more unsent bytes is not writable. */
 const unsentBytesMax = 262_144;
 
-/**
- * Shared bytes are given to `node:http2` in slices, because it copies those of all streams of a connection at
- * once. The slices are smaller on a connection with many calls.
- */
-const sliceBytesMax = 65_536;
-const sliceBytesMin = 8_192;
-const connectionSliceBudgetBytes = 4 * 1_048_576;
-
-/** The calls of one connection. */
-export interface ConnectionCallTracker {
-  callCount(): number;
+/** What a call needs of its server. */
+export interface ExchangeOwner {
+  /** Whether the connection closes once its calls have ended. */
+  isDraining(): boolean;
   /** Called when a call's stream has closed and its method's work has ended. */
   onDone(exchange: GrpcExchange): void;
 }
@@ -51,131 +35,92 @@ const requestCountError = new EtcdError(grpcCodes.INTERNAL, 'grpc: this method t
 const truncatedError = new EtcdError(grpcCodes.INTERNAL, 'grpc: the request ended within a message');
 
 /** Ends a stream that has sent nothing yet with a status alone. */
-export function rejectStream(stream: ServerHttp2Stream, error: EtcdError): void {
-  if (stream.destroyed || stream.closed) return;
-  stream.respond({ ...responseHeaders, ...errorTrailers(error) }, { endStream: true });
-  closeAfterResponse(stream);
+export function rejectStream(stream: Http2Stream, error: EtcdError): void {
+  stream.end(Buffer.concat([responseHeaders, encodeErrorTrailers(error)]));
 }
 
-function errorTrailers({ code, message }: EtcdError): OutgoingHttpHeaders {
-  return { 'grpc-status': String(code), 'grpc-message': encodeStatusMessage(message) };
+function encodeErrorTrailers({ code, message }: EtcdError): Buffer {
+  return encodeHeaderBlock({ 'grpc-status': String(code), 'grpc-message': encodeStatusMessage(message) });
 }
 
-/** Discards the rest of the request, and asks the client to stop sending it. */
-function closeAfterResponse(stream: ServerHttp2Stream): void {
-  if (stream.readableEnded) return;
-  stream.resume();
-  setImmediate(() => stream.close(constants.NGHTTP2_NO_ERROR));
-}
-
-const closedError = new Error('the stream is closed');
-
-/**
- * `node:http2` destroys a stream as soon as its last frame is serialized, while that write is still pending. Unless
- * the stream has an error by then, Node creates one for it, and the stack trace is the most expensive step of a call.
- */
-function destroyWithoutNewError(this: ServerHttp2Stream, error?: Error): ServerHttp2Stream {
-  Duplex.prototype.destroy.call(this, error ?? (this.closed ? closedError : undefined));
-  return this;
-}
-
-export class GrpcExchange implements ResponseStream<Response> {
+export class GrpcExchange implements ResponseStream<Response>, StreamListener {
   readonly call: EtcdCall;
   readonly endsWhenIdle = false;
-  private readonly stream: ServerHttp2Stream;
+  private readonly stream: Http2Stream;
   private readonly name: MethodName;
   private readonly server: EtcdServer;
-  private readonly callTracker: ConnectionCallTracker;
+  private readonly owner: ExchangeOwner;
   private readonly reader = new FrameReader(requestBytesMax);
   /** The requests of a streaming method. */
   private readonly requests: RequestQueue<Request> | undefined;
   /** The request of a unary method. */
   private unaryRequestBytes: Buffer | undefined;
-  /** Set once a response has had shared parts. */
-  private sendQueue: SendQueue | undefined;
   private requestCount = 0;
-  private trailers: OutgoingHttpHeaders = okTrailers;
-  private drainWaiters: (() => void)[] = [];
+  private drainWaiters: (() => void)[] | undefined;
   private isHandlerRunning = false;
-  private isEnded = false;
-  private isClosed = false;
+  private hasSentHeaders = false;
   private isMidMessage = false;
 
-  constructor(
-    stream: ServerHttp2Stream,
-    name: MethodName,
-    call: EtcdCall,
-    server: EtcdServer,
-    callTracker: ConnectionCallTracker,
-  ) {
+  constructor(stream: Http2Stream, name: MethodName, call: EtcdCall, server: EtcdServer, owner: ExchangeOwner) {
     this.stream = stream;
     this.name = name;
     this.call = call;
     this.server = server;
-    this.callTracker = callTracker;
-    stream.on('data', (chunk: Buffer) => this.receive(chunk));
-    stream.on('end', () => this.receiveEnd());
-    stream.on('close', () => this.onClosed());
+    this.owner = owner;
+    stream.listener = this;
     if (methods[name].kind === 'unary') return;
-    // Node closes a reset stream only after its input is read, and a paused stream would never get that far.
-    stream.on('aborted', () => stream.destroy());
     this.requests = new RequestQueue(stream);
-    void this.trackHandler(server.serveStream(name, this.requests, call, this));
+    void this.serveStream(this.requests);
   }
 
+  /** Excludes what the stream holds. */
   get retainedBytes(): number {
     const input = this.reader.retainedBytes + (this.unaryRequestBytes?.length ?? this.requests?.retainedBytes ?? 0);
-    const { readableLength, writableLength } = this.stream;
-    const buffered = this.isClosed
-      ? 0
-      : readableLength + (this.sendQueue?.retainedBytes(writableLength) ?? writableLength);
-    return input + buffered + this.call.reservedMemoryBytes;
-  }
-
-  get sharedBuffers(): readonly SharedSendBuffer[] {
-    return this.sendQueue?.sharedBuffers ?? [];
+    return input + this.call.reservedMemoryBytes;
   }
 
   get isWritable(): boolean {
-    return this.hasFinished || this.stream.writableLength + (this.sendQueue?.queuedBytes ?? 0) < unsentBytesMax;
+    return this.stream.hasEnded || this.stream.queuedBytes < unsentBytesMax;
   }
 
-  send(response: Response, shared: readonly Response[] = []): void {
-    if (this.hasFinished) return;
+  send(response: Response, shared?: readonly Response[]): void {
+    if (this.stream.hasEnded) return;
     const name = methods[this.name].response;
-    if (shared.length === 0) return this.write(encodeFrame(name, response));
+    if (shared === undefined || shared.length === 0) return this.write(encodeFrame(name, response));
     const parts = encodeCached(name, response, shared);
-    this.sendHeaders();
-    this.sendQueue ??= this.createSendQueue();
-    this.sendQueue.sendParts([framePrefix(totalByteLength(parts)), ...parts]);
+    for (const part of joinSmallParts([framePrefix(totalByteLength(parts)), ...parts])) {
+      this.write(part, part.length >= sharedEncodingBytesMin ? performance.now() : undefined);
+    }
   }
 
   waitForDrain(): Promise<void> {
     if (this.isWritable) return Promise.resolve();
-    if (this.stream.listenerCount('drain') === 0) this.stream.on('drain', () => this.wakeWriters());
-    return new Promise((resolve) => this.drainWaiters.push(resolve));
+    return new Promise((resolve) => (this.drainWaiters ??= []).push(resolve));
   }
 
-  /** Ends the call with a status, after the responses already sent. */
-  end(error?: EtcdError): void {
+  /** Ends the call with a status, after the responses already sent. Only a handler that has returned passes `'ok'`. */
+  end(status: EtcdError | 'ok'): void {
     const { stream } = this;
-    const { hasFinished } = this;
+    if (!stream.hasEnded) {
+      if (this.isMidMessage) this.endWithinMessage(status);
+      else if (status !== 'ok' && !this.hasSentHeaders) rejectStream(stream, status);
+      else {
+        this.sendHeaders();
+        stream.end(status === 'ok' ? okTrailers : encodeErrorTrailers(status));
+      }
+    }
     this.cancel();
-    if (hasFinished) return;
-    if (error !== undefined && !stream.headersSent) return rejectStream(stream, error);
-    // A status cannot follow half a message.
-    if (this.isMidMessage) return void stream.destroy(error);
-    if (error !== undefined) this.trailers = errorTrailers(error);
-    this.sendHeaders();
-    if (this.sendQueue?.isEmpty !== false) stream.end();
   }
 
-  private get hasFinished(): boolean {
-    return this.isEnded || this.stream.destroyed || this.stream.closed;
+  /** Ends the call because the node stops. The outcome of a unary call that was dispatched is unknown. */
+  cutShort(): void {
+    if (this.stream.hasEnded) return;
+    if (this.requests !== undefined) this.end(etcdErrors.stopped);
+    else if (this.isHandlerRunning) this.end(etcdErrors.timedOut);
+    else this.stream.reset('REFUSED_STREAM');
   }
 
-  private receive(chunk: Buffer): void {
-    if (this.hasFinished) return;
+  onData(chunk: Buffer): void {
     const { kind, request } = methods[this.name];
     try {
       for (const message of this.reader.read(chunk)) {
@@ -188,112 +133,106 @@ export class GrpcExchange implements ResponseStream<Response> {
     }
   }
 
-  private receiveEnd(): void {
-    if (this.hasFinished) return;
+  onEnd(): void {
     if (this.reader.retainedBytes > 0) this.end(truncatedError);
     else if (this.requests !== undefined) this.requests.end();
     else if (this.unaryRequestBytes === undefined) this.end(requestCountError);
-    else void this.trackHandler(this.serveUnary(this.unaryRequestBytes));
+    else void this.serveUnary(this.unaryRequestBytes);
+  }
+
+  onSent(): void {
+    this.wakeWriters();
+  }
+
+  onClose(): void {
+    this.cancel();
+    if (!this.isHandlerRunning) this.owner.onDone(this);
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
-    const { request } = methods[this.name];
-    const result = await this.server.serveUnary(this.name, decodeMessage(request, bytes), this.call);
-    if (result instanceof ChunkedResponse) await this.sendChunkedResponse(result);
-    else if (this.call.reservedMemoryBytes >= largeResponseBytes) await this.sendLarge(result);
-    else this.sendSoleResponseAndEnd(result);
+    let status: EtcdError | 'ok' = 'ok';
+    this.isHandlerRunning = true;
+    try {
+      const result = await this.server.serveUnary(
+        this.name,
+        decodeMessage(methods[this.name].request, bytes),
+        this.call,
+      );
+      if (result instanceof ChunkedResponse) await this.sendChunkedResponse(result);
+      else if (this.call.reservedMemoryBytes >= largeResponseBytes) await this.sendLarge(result);
+      else this.send(result);
+    } catch (error) {
+      status = toEtcdError(error);
+    }
+    this.onHandlerEnded(status);
   }
 
-  /** Sends the only response, and ends the call with `encodedOkTrailers`. */
-  private sendSoleResponseAndEnd(response: Response): void {
-    if (this.hasFinished) return;
-    const frame = encodeFrame(methods[this.name].response, response);
-    this.isEnded = true;
-    this.stream.respond(responseHeaders, noTrailersResponseOptions);
-    this.stream.destroy = destroyWithoutNewError;
-    this.stream.end(frame);
+  private async serveStream(requests: RequestQueue<Request>): Promise<void> {
+    let status: EtcdError | 'ok' = 'ok';
+    this.isHandlerRunning = true;
+    try {
+      await this.server.serveStream(this.name, requests, this.call, this);
+    } catch (error) {
+      status = toEtcdError(error);
+    }
+    this.onHandlerEnded(status);
+  }
+
+  private onHandlerEnded(status: EtcdError | 'ok'): void {
+    this.call.reservedMemoryBytes = 0;
+    this.end(status);
+    this.isHandlerRunning = false;
+    if (this.stream.isClosed) this.owner.onDone(this);
   }
 
   private async sendLarge(response: Response): Promise<void> {
     const pieces = await encodeInSlices(methods[this.name].response, response, async () => {
       await new Promise((resolve) => setImmediate(resolve));
-      if (this.hasFinished) throw etcdErrors.cancelled;
+      if (this.stream.hasEnded) throw etcdErrors.cancelled;
     });
-    if (this.hasFinished) return;
-    for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces]) if (piece.length > 0) this.write(piece);
+    for (const piece of [framePrefix(totalByteLength(pieces)), ...pieces]) this.write(piece);
   }
 
   private async sendChunkedResponse(result: ChunkedResponse<Response>): Promise<void> {
     const { response } = methods[this.name];
-    if (this.hasFinished) return;
+    if (this.stream.hasEnded) return;
     this.isMidMessage = true;
     this.write(framePrefix(result.byteLength));
     for await (const part of result.parts) {
-      if (this.hasFinished) return;
+      if (this.stream.hasEnded) return;
       this.write(encodeMessage(response, part));
       await this.waitForDrain();
     }
     this.isMidMessage = false;
   }
 
-  private async trackHandler(running: Promise<void>): Promise<void> {
-    this.isHandlerRunning = true;
-    let status: EtcdError | undefined;
-    try {
-      await running;
-    } catch (error) {
-      status = toEtcdError(error);
-    }
-    this.isHandlerRunning = false;
-    this.call.reservedMemoryBytes = 0;
-    this.end(status);
-    if (this.isClosed) this.callTracker.onDone(this);
+  /**
+   * A status cannot follow half a message, and no reset code but REFUSED_STREAM means UNAVAILABLE. A connection that
+   * closes does mean that, so during a stop the call is left to end with its connection.
+   */
+  private endWithinMessage(status: EtcdError | 'ok'): void {
+    if (status === etcdErrors.deadlineExceeded) this.stream.reset('CANCEL');
+    else if (this.owner.isDraining()) this.stream.abandon();
+    else this.stream.reset('INTERNAL_ERROR');
   }
 
-  private write(bytes: Uint8Array): void {
+  private write(bytes: Uint8Array, sharedAtMs?: number): void {
     this.sendHeaders();
-    if (this.sendQueue === undefined) this.stream.write(bytes);
-    else this.sendQueue.send(bytes);
-  }
-
-  private createSendQueue(): SendQueue {
-    const { stream } = this;
-    return new SendQueue({
-      write: (chunk, _isLast, done) => void stream.write(chunk, done),
-      sliceBytes: () =>
-        Math.max(
-          sliceBytesMin,
-          Math.min(sliceBytesMax, Math.floor(connectionSliceBudgetBytes / this.callTracker.callCount())),
-        ),
-      onEmptied: () => (this.isEnded ? void stream.end() : this.wakeWriters()),
-    });
+    this.stream.write(bytes, sharedAtMs);
   }
 
   private sendHeaders(): void {
-    const { stream } = this;
-    if (stream.headersSent) return;
-    stream.respond(responseHeaders, responseOptions);
-    stream.on('wantTrailers', () => {
-      stream.sendTrailers(this.trailers);
-      closeAfterResponse(stream);
-    });
+    if (!this.hasSentHeaders) this.stream.respond(responseHeaders);
+    this.hasSentHeaders = true;
   }
 
   private cancel(): void {
-    this.isEnded = true;
     this.call.cancel();
     this.requests?.discard();
     this.wakeWriters();
   }
 
   private wakeWriters(): void {
-    if (this.isWritable) for (const wake of this.drainWaiters.splice(0)) wake();
-  }
-
-  private onClosed(): void {
-    this.isClosed = true;
-    this.sendQueue?.clear();
-    this.cancel();
-    if (!this.isHandlerRunning) this.callTracker.onDone(this);
+    if (this.drainWaiters !== undefined && this.isWritable) for (const wake of this.drainWaiters.splice(0)) wake();
   }
 }
