@@ -224,7 +224,7 @@ const rows: readonly Row[] = [
     'queued guesses are all tried',
     'queuedGuesses',
     'server/access/password-checks.ts',
-    ': this.backOff.findBackOffError(attempt.address, attempt.user);',
+    ': this.backoff.findBackoffError(attempt.address, attempt.user);',
     ': undefined;',
   ],
   [

@@ -501,7 +501,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.failedAtMs = nowMs;
     this.failureCount = wasStable ? 0 : this.failureCount + 1;
     const { reconnectMsMin, reconnectMsMax } = this.context.limits;
-    this.dialTimer.set(nowMs + this.context.backOffMs(this.failureCount, reconnectMsMin, reconnectMsMax));
+    this.dialTimer.set(nowMs + this.context.jitteredBackoffMs(this.failureCount, reconnectMsMin, reconnectMsMax));
     this.events.onConnectionLost(this, requests);
     const message = `the stream's connection to ${this.address} is lost: ${error.message}`;
     this.streams.endAll(new KvorumError('UNAVAILABLE', message, { cause: error }));

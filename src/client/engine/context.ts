@@ -51,7 +51,7 @@ export class EngineContext {
   }
 
   /** Exponential back-off with full jitter: `min` .. `min * 2^failures`, at most `max` milliseconds. */
-  backOffMs(failures: number, min: number, max: number): number {
+  jitteredBackoffMs(failures: number, min: number, max: number): number {
     return this.randomBetween(min, Math.min(max, min * 2 ** Math.min(failures, 30)));
   }
 

@@ -572,8 +572,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private scheduleRetry(request: PendingRequest): void {
     const { limits, env, timerQueue } = this.context;
-    const backOffMs = this.context.backOffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
-    request.delayUntil(timerQueue, env.clock.nowMs() + backOffMs);
+    const backoffMs = this.context.jitteredBackoffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
+    request.delayUntil(timerQueue, env.clock.nowMs() + backoffMs);
     this.queues.delayedRequests.add(request);
   }
 

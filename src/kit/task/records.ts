@@ -159,8 +159,8 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const newlineByte = 10;
 
-export function encodeQueueEntry(ticket: TaskQueueEntry): string {
-  return JSON.stringify(ticket);
+export function encodeQueueEntry(queueEntry: TaskQueueEntry): string {
+  return JSON.stringify(queueEntry);
 }
 
 export function encodeStoredRecord(

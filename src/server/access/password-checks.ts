@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import { extractSalt, isSameHash } from '../../certificates/passwords.js';
 import { accessLimits, type AccessView } from '../../kv/access/model.js';
 import { FairQueue } from './fair-queue.js';
-import { LoginBackOff } from './login-back-off.js';
+import { LoginBackoff } from './login-backoff.js';
 import type { PasswordHasher } from './password-hashers.js';
 
 export interface PasswordAttempt {
@@ -56,7 +56,7 @@ export const passwordCheckLimits = { checksMax: 4_096, addressChecksMax: 1_024, 
 
 export class PasswordChecks {
   private readonly options: PasswordChecksOptions;
-  private readonly backOff: LoginBackOff;
+  private readonly backoff: LoginBackoff;
   /** By the address of the first attempt. */
   private readonly queue = new FairQueue<PendingHash>();
   /** The queued checks and the running one. */
@@ -71,13 +71,13 @@ export class PasswordChecks {
 
   constructor(options: PasswordChecksOptions) {
     this.options = options;
-    this.backOff = new LoginBackOff(options.env.clock);
+    this.backoff = new LoginBackoff(options.env.clock);
   }
 
   verify(attempt: PasswordAttempt): void {
     const { user, password, address } = attempt;
     // The back-off also refuses the right password, or guessing could continue at full speed.
-    const delayed = this.backOff.findBackOffError(address, user);
+    const delayed = this.backoff.findBackoffError(address, user);
     if (delayed !== undefined) return attempt.done(delayed);
     const storedHash = this.options.table.users.get(user)?.passwordHash;
     const digest = this.digestAttempt(attempt, storedHash);
@@ -85,7 +85,7 @@ export class PasswordChecks {
     const isKnown = verified !== undefined && verified.storedHash === storedHash;
     if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, storedHash);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
-    if (isKnown) this.backOff.recordFailure(address, user);
+    if (isKnown) this.backoff.recordFailure(address, user);
     if (isKnown && ++verified.wrongGuessCount >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
@@ -136,7 +136,7 @@ export class PasswordChecks {
 
   /** Fails the attempt if it is not. The back-off is checked again, or guesses that queued together would all be tried. */
   private admitOrFailAttempt({ isKnownWrong }: PendingHash, attempt: PasswordAttempt): boolean {
-    let error = isKnownWrong ? undefined : this.backOff.findBackOffError(attempt.address, attempt.user);
+    let error = isKnownWrong ? undefined : this.backoff.findBackoffError(attempt.address, attempt.user);
     if (attempt.isAbandoned())
       error = new KvorumError('OVERLOADED', 'the login timed out while waiting behind other logins; retry later');
     if (error !== undefined) attempt.done(error);
@@ -153,7 +153,7 @@ export class PasswordChecks {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, storedHash);
       else if (this.admitOrFailAttempt(check, attempt)) {
-        if (!isKnownWrong) this.backOff.recordFailure(attempt.address, user);
+        if (!isKnownWrong) this.backoff.recordFailure(attempt.address, user);
         attempt.done(undefined);
       }
     }
@@ -167,7 +167,7 @@ export class PasswordChecks {
   }
 
   private succeed(attempt: PasswordAttempt, stored: ByteString | undefined): void {
-    this.backOff.recordSuccess(attempt.address, attempt.user);
+    this.backoff.recordSuccess(attempt.address, attempt.user);
     attempt.done(stored);
   }
 

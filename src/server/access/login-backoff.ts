@@ -16,7 +16,7 @@ interface LoginFailures {
   readonly lastFailureMs: Millis;
 }
 
-export class LoginBackOff {
+export class LoginBackoff {
   private readonly clock: Pick<Clock, 'nowMs'>;
   /** In the order of their last failure. */
   private readonly failuresByKey = new Map<string, LoginFailures>();
@@ -26,7 +26,7 @@ export class LoginBackOff {
   }
 
   /** `OVERLOADED` while the next attempt must wait, otherwise `undefined`. */
-  findBackOffError(address: string, user: string): KvorumError | undefined {
+  findBackoffError(address: string, user: string): KvorumError | undefined {
     const found = this.failuresByKey.get(failureKey(address, user));
     if (found === undefined || found.count <= failuresBeforeDelay) return undefined;
     const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - failuresBeforeDelay - 1));
