@@ -1,6 +1,7 @@
 // Runs the reads (queries) of the HTTP and etcd APIs on the node, in process. A query that the node cannot
 // serve at the moment, for example during an election, is retried until its deadline.
 
+import { exponentialBackoffMs } from '../base/backoff.js';
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import {
@@ -62,7 +63,7 @@ class PendingQuery {
   private readonly reject: (error: KvorumError) => void;
   private caller: PrincipalCaller | undefined;
   private requestId = 0;
-  private retryMs = retryMsMin;
+  private retryCount = 0;
   private retryTimer: TimerHandle | undefined;
 
   /** Throws `INVALID_ARGUMENT` for a query that a native client could not have sent. */
@@ -123,16 +124,16 @@ class PendingQuery {
   private onRejected({ code, message }: ErrorResponse): void {
     const { clock, timers } = this.runner.context.env;
     const isFinal = this.runner.isClosed || retryActionFor(code, false, false) === 'fail';
-    if (isFinal || clock.nowMs() + 2 * this.retryMs >= this.deadlineMs) {
+    const retryMs = exponentialBackoffMs(this.retryCount++, retryMsMin, retryMsMax);
+    if (isFinal || clock.nowMs() + 2 * retryMs >= this.deadlineMs) {
       this.fail(errorFromResponse(code === 'NOT_LEADER' ? 'UNAVAILABLE' : code, message, 'none'));
       return;
     }
     this.runner.queriesAwaitingRetry.add(this);
-    this.retryTimer = timers.set(this.retryMs, () => {
+    this.retryTimer = timers.set(retryMs, () => {
       this.runner.queriesAwaitingRetry.delete(this);
       this.send(Math.max(1, Math.ceil(this.deadlineMs - clock.nowMs())));
     });
-    this.retryMs = Math.min(retryMsMax, 2 * this.retryMs);
   }
 }
 

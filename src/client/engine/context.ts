@@ -2,6 +2,7 @@
 // (link), and the id of the client's cluster with those of the clusters it was restored from. The number of
 // addresses bounds the number of links.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import { Prng } from '../../base/prng.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
@@ -52,7 +53,7 @@ export class EngineContext {
 
   /** Exponential back-off with full jitter: `min` .. `min * 2^failures`, at most `max` milliseconds. */
   jitteredBackoffMs(failures: number, min: number, max: number): number {
-    return this.randomBetween(min, Math.min(max, min * 2 ** Math.min(failures, 30)));
+    return this.randomBetween(min, exponentialBackoffMs(failures, min, max));
   }
 
   /** A random number in `min` .. `max`. */

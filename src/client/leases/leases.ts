@@ -1,6 +1,7 @@
 // The leases of one client: grants and renews them, replaces the lost leases of `keepAlive` registrations,
 // and revokes them on close.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../kv/commands.js';
@@ -336,7 +337,7 @@ class RenewedRegistration implements Registration {
       if (lease === undefined && KvorumError.is(error, 'GUARD_FAILED')) return;
     }
     await lease?.[Symbol.asyncDispose]();
-    const retryMs = Math.min(retryMsMin * 2 ** this.#failureCount++, retryMsMax);
+    const retryMs = exponentialBackoffMs(this.#failureCount++, retryMsMin, retryMsMax);
     this.#engine.sleepRandom(retryMs / 2, retryMs, () => void this.#registerWithNewLease());
   }
 

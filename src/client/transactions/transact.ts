@@ -2,6 +2,7 @@
 // or the signal aborts. It never retries a commit that may have taken effect, and sends nothing once the call
 // has ended.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import { sleepRandom } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -164,7 +165,8 @@ class TransactCall<T> implements TransactContext {
     };
     if (conflictCount === 0) return;
     // Pauses scale with the attempts, so that the share of wasted attempts does not depend on the cluster's speed.
-    const backoffMs = Math.max(1, attemptMs) * Math.min(2 ** conflictCount, backoffMultiplierMax);
+    const firstMs = Math.max(1, attemptMs);
+    const backoffMs = exponentialBackoffMs(conflictCount, firstMs, firstMs * backoffMultiplierMax);
     const limitMs = Math.max(1, (this.deadlineMs - this.engine.nowMs()) * backoffTimeLeftFractionMax);
     await this.waitScope.race(sleepRandom(this.engine, 0, Math.min(backoffMs, limitMs, backoffMsMax)));
   }

@@ -4,6 +4,7 @@
 // their history was compacted.
 
 import { assertNever } from '../../base/assert.js';
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import {
@@ -55,6 +56,8 @@ export const watchWindowBytesMax: number = 8 * 1_048_576;
 const idleTimeoutMs = 5_000;
 /** The longest pause before reopening a lost stream, and before moving away from a stalled node. */
 const reopenDelayMsMax = 1_000;
+/** The first pause before reopening a lost stream. */
+const reopenDelayMsMin = 10;
 const nodeSwitchDelayMsMax = 1_000;
 /**
  * How many UNSUPPORTED responses a watch gets before it fails. It retries because other nodes may run a newer
@@ -183,7 +186,7 @@ export class Subscription {
       return;
     }
     this.state = 'stalled';
-    const pauseMs = Math.min(reopenDelayMsMax, 10 * 2 ** Math.min(this.failureCount++, 10));
+    const pauseMs = exponentialBackoffMs(this.failureCount++, reopenDelayMsMin, reopenDelayMsMax);
     this.engine.sleepRandom(0, pauseMs, () => this.open());
   }
 

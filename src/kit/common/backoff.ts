@@ -1,5 +1,6 @@
 // Exponential backoff, and waits that end early instead of failing. This file has no Node imports.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Kvorum } from '../../client/index.js';
 import { cancelOnAbort, stopListening } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
@@ -11,7 +12,7 @@ type Clock = Kvorum['clock'];
  * jitter.
  */
 export function backoffMs(clock: Clock, failures: number, firstMs: number, msMax: number): number {
-  const delayMs = Math.min(firstMs * 2 ** Math.min(Math.max(failures - 1, 0), 40), Math.max(firstMs, msMax));
+  const delayMs = exponentialBackoffMs(Math.max(failures - 1, 0), firstMs, Math.max(firstMs, msMax));
   return Math.round(delayMs * (1 + clock.random() / 4));
 }
 

@@ -1,6 +1,7 @@
 // Slows down password guessing. Failures count per address and user together, so guesses from one address do
 // not lock the user out elsewhere.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
@@ -29,7 +30,7 @@ export class LoginBackoff {
   findBackoffError(address: string, user: string): KvorumError | undefined {
     const found = this.failuresByKey.get(failureKey(address, user));
     if (found === undefined || found.count <= failuresBeforeDelay) return undefined;
-    const delayMs = Math.min(delayMsMax, delayMsMin * 2 ** (found.count - failuresBeforeDelay - 1));
+    const delayMs = exponentialBackoffMs(found.count - failuresBeforeDelay - 1, delayMsMin, delayMsMax);
     const leftMs = found.lastFailureMs + delayMs - this.clock.nowMs();
     if (leftMs <= 0) return undefined;
     const message = `too many failed logins for this user from this address; retry in ${Math.ceil(leftMs / 1_000)} s`;

@@ -3,6 +3,7 @@
 // replication continue for longer. A leader with a full disk transfers leadership, so that one member cannot
 // block the cluster's writes.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientCommand } from '../../kv/commands.js';
@@ -43,7 +44,7 @@ export class FreeSpaceGuard {
   private readonly config: WalConfig;
   private readonly lowDisk: LowDiskMonitor;
   private nextLeaderTransferMs: Millis = 0;
-  private transferIntervalMs = transferIntervalMsMin;
+  private transferAttemptCount = 0;
 
   /** `onMeasured` is called after each check, with the space that this node lacks, or `undefined`. */
   constructor(
@@ -100,8 +101,8 @@ export class FreeSpaceGuard {
   tryBeginLeaderTransfer(): boolean {
     const nowMs = this.env.clock.nowMs();
     if (!this.lowDisk.isLow || nowMs < this.nextLeaderTransferMs) return false;
-    this.nextLeaderTransferMs = nowMs + this.transferIntervalMs;
-    this.transferIntervalMs = Math.min(2 * this.transferIntervalMs, transferIntervalMsMax);
+    const intervalMs = exponentialBackoffMs(this.transferAttemptCount++, transferIntervalMsMin, transferIntervalMsMax);
+    this.nextLeaderTransferMs = nowMs + intervalMs;
     return true;
   }
 
@@ -128,7 +129,7 @@ export class FreeSpaceGuard {
   }
 
   private onLowDiskChanged(isLow: boolean): void {
-    this.transferIntervalMs = transferIntervalMsMin;
+    this.transferAttemptCount = 0;
     const { freeBytes } = this.lowDisk;
     this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });
   }

@@ -4,6 +4,7 @@
 
 import * as fs from 'node:fs';
 import { devNull } from 'node:os';
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Millis, EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StorageEvent } from '../events.js';
@@ -108,7 +109,7 @@ export class DescriptorReserve {
     begin: (done: (error: Error | undefined, value: T) => void) => void,
     done: (error: Error | undefined, value: T) => void,
   ): void {
-    let pauseMs = retryDelayMsMin;
+    let retryCount = 0;
     let futileRetries = 0;
     const ended = (error: Error | undefined, value: T): void => {
       if (error === undefined || !isOutOfDescriptors(error) || this.isClosed || futileRetries === failedRetriesMax) {
@@ -120,9 +121,9 @@ export class DescriptorReserve {
       futileRetries = this.reserveSpares() && this.hasAmpleDescriptors() ? futileRetries + 1 : 0;
       // The operation may keep the descriptor, and synchronous operations need a spare more urgently.
       if (this.spareDescriptors.length > this.sparesMax / 2) this.releaseSpare();
+      const pauseMs = exponentialBackoffMs(retryCount++, retryDelayMsMin, retryDelayMsMax);
       if (futileRetries > 0) setTimeout(() => begin(ended), pauseMs);
       else this.pauseDuringShortage(pauseMs, () => begin(ended));
-      pauseMs = Math.min(2 * pauseMs, retryDelayMsMax);
     };
     begin(ended);
   }
