@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { FairQueue } from '../../base/fair-queue.js';
 import { mintToken } from '../../certificates/tokens.js';
 import { accessLimits, type Token } from '../../kv/access/model.js';
 import type { CommandResult } from '../../kv/commands.js';
@@ -13,7 +14,6 @@ import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
 import { errorResponse, type Caller } from '../api/caller.js';
 import { unsupportedError } from '../api/level-check.js';
 import type { ReplicaHandle } from '../replica/services.js';
-import { FairQueue } from './fair-queue.js';
 import { staleAccessTableMessage } from './freshness-guard.js';
 import type { AccessGate } from './gate.js';
 import { PasswordChecks } from './password-checks.js';

@@ -6,9 +6,9 @@ import { createHmac } from 'node:crypto';
 import type { ByteString } from '../../base/bytes.js';
 import type { Clock, Entropy, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { FairQueue } from '../../base/fair-queue.js';
 import { extractSalt, isSameHash } from '../../certificates/passwords.js';
 import { accessLimits, type AccessView } from '../../kv/access/model.js';
-import { FairQueue } from './fair-queue.js';
 import { LoginBackoff } from './login-backoff.js';
 import type { PasswordHasher } from './password-hashers.js';
 
