@@ -2,6 +2,7 @@
 // from the start, against the state of that moment, so it has the same guarantees as one that never waited.
 // Batches are filled round-robin by caller.
 
+import { FairQueue } from '../../base/fair-queue.js';
 import type { Lookup, StateMachine } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
 
@@ -22,9 +23,7 @@ export const queuedDiskGetsPerCallerMax = 1_024;
 
 export class DiskGets<Get> {
   private readonly options: DiskGetsOptions<Get>;
-  /** The queue of each caller, in round-robin order. None is empty. */
-  private readonly queuesByCaller = new Map<Caller, Get[]>();
-  private queuedCount = 0;
+  private readonly queue = new FairQueue<Get, Caller>();
   /** The gets of the batches in progress, except those that were taken. */
   private readonly runningGets = new Set<Get>();
   private batchCount = 0;
@@ -35,16 +34,14 @@ export class DiskGets<Get> {
 
   /** The number of queued and running gets. */
   get pendingCount(): number {
-    return this.queuedCount + this.runningGets.size;
+    return this.queue.size + this.runningGets.size;
   }
 
   /** Returns false if the node's queue or the caller's is full. `startBatches` must follow. */
   add(caller: Caller, get: Get): boolean {
-    const queue = this.queuesByCaller.get(caller) ?? [];
-    if (this.queuedCount >= queuedDiskGetsMax || queue.length >= queuedDiskGetsPerCallerMax) return false;
-    queue.push(get);
-    this.queuesByCaller.set(caller, queue);
-    this.queuedCount++;
+    const { queue } = this;
+    if (queue.size >= queuedDiskGetsMax || queue.countInGroup(caller) >= queuedDiskGetsPerCallerMax) return false;
+    queue.add(caller, get);
     return true;
   }
 
@@ -52,20 +49,13 @@ export class DiskGets<Get> {
   take(matches: (get: Get) => boolean): Get[] {
     const taken = [...this.runningGets].filter(matches);
     for (const get of taken) this.runningGets.delete(get);
-    for (const [caller, queue] of this.queuesByCaller) {
-      const kept: Get[] = [];
-      for (const get of queue) (matches(get) ? taken : kept).push(get);
-      this.queuedCount -= queue.length - kept.length;
-      if (kept.length === 0) this.queuesByCaller.delete(caller);
-      else this.queuesByCaller.set(caller, kept);
-    }
-    return taken;
+    return [...taken, ...this.queue.takeMatching(matches)];
   }
 
   startBatches(): void {
     const { options } = this;
-    while (this.queuedCount > 0 && this.batchCount < batchesMax) {
-      const batch = this.dequeueBatch();
+    while (this.queue.size > 0 && this.batchCount < batchesMax) {
+      const batch = this.queue.take(batchGetsMax);
       for (const get of batch) this.runningGets.add(get);
       const lookups = batch.map((get) => options.lookupFor(get));
       this.batchCount++;
@@ -77,18 +67,5 @@ export class DiskGets<Get> {
         this.startBatches();
       });
     }
-  }
-
-  private dequeueBatch(): Get[] {
-    const batch: Get[] = [];
-    // A caller that is inserted again moves to the end, where this loop visits it again.
-    for (const [caller, queue] of this.queuesByCaller) {
-      batch.push(queue.shift() as Get);
-      this.queuesByCaller.delete(caller);
-      if (queue.length > 0) this.queuesByCaller.set(caller, queue);
-      if (batch.length === batchGetsMax) break;
-    }
-    this.queuedCount -= batch.length;
-    return batch;
   }
 }
