@@ -2,6 +2,12 @@
 // are not delayed. When a command needs a range that is not in memory, all later commands wait for the fetch
 // too, because the state depends on their order. While the store is slow, the keys of the queued entries are
 // prefetched together, so that their lookups do not block.
+//
+//              a command needs a range, or keys are prefetched
+//   applying  ------------------------------------------------>  fetching
+//             <------------------------------------------------
+//       |               the store has responded                      |
+//       +--------------------------> halted <------------------------+
 
 import { assert } from '../../base/assert.js';
 import type { NodeEnv } from '../../base/env.js';
@@ -47,9 +53,17 @@ export interface ApplierContext extends Pick<ReplicaContext, 'formatSupport' | '
 const prefetchEntriesMax = 256;
 const prefetchPayloadBytesMax = 262_144;
 
+/**
+ * - `applying`: a slice runs whenever entries are queued and the store is not behind.
+ * - `fetching`: the current entry, and so every later one, waits for a read of the store.
+ * - `halted`: nothing more is applied. This stage is final.
+ */
+type ApplierStage = 'applying' | 'fetching' | 'halted';
+
 export class Applier {
   private readonly context: ApplierContext;
   private readonly host: ApplierHost;
+  private stage: ApplierStage = 'applying';
   private committedEntries: LogEntry[] = [];
   private queuePosition = 0;
   private nextIndex: LogIndex;
@@ -66,9 +80,8 @@ export class Applier {
   };
   /** The current entry has yielded while the store was slow. */
   private hasYieldedToDisk = false;
+  /** A timer will run a slice. It may outlast the stage in which it was set. */
   private isSliceScheduled = false;
-  private isFetching = false;
-  private isHalted = false;
   private onStopped: (() => void) | undefined;
 
   constructor(context: ApplierContext, host: ApplierHost) {
@@ -107,22 +120,22 @@ export class Applier {
   }
 
   halt(): void {
-    this.isHalted = true;
+    this.stage = 'halted';
   }
 
   private notifyStopped(): void {
     const done = this.onStopped;
-    this.isHalted = true;
+    this.stage = 'halted';
     done?.();
   }
 
   /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
   private scheduleSlice(isLong = false): void {
-    if (this.isSliceScheduled || this.isFetching || this.isHalted) return;
+    if (this.isSliceScheduled || this.stage !== 'applying') return;
     this.isSliceScheduled = true;
     const run = (): void => {
       this.isSliceScheduled = false;
-      if (!this.isHalted) this.runSlice();
+      if (this.stage !== 'halted') this.runSlice();
     };
     if (isLong) this.context.env.timers.defer(run);
     else this.context.env.timers.atTickEnd(run);
@@ -135,8 +148,7 @@ export class Applier {
     const before = stateMachine.appliedIndex;
     while (
       this.queuePosition < this.committedEntries.length &&
-      !this.isFetching &&
-      !this.isHalted &&
+      this.stage === 'applying' &&
       !this.host.isStoreBehind()
     ) {
       if (!this.applyNext()) break;
@@ -146,7 +158,8 @@ export class Applier {
       this.committedEntries = [];
       this.queuePosition = 0;
     }
-    if (!this.isHalted && stateMachine.appliedIndex > before) this.host.onSliceApplied(stateMachine.appliedIndex);
+    if (this.stage !== 'halted' && stateMachine.appliedIndex > before)
+      this.host.onSliceApplied(stateMachine.appliedIndex);
     if (this.queuePosition < this.committedEntries.length && !this.host.isStoreBehind()) this.scheduleSlice(true);
   }
 
@@ -156,7 +169,7 @@ export class Applier {
     assert(entry !== undefined, 'an entry to apply is missing from the queue');
     const { stateMachine } = this.context;
     if (entry.index > this.prefetchedThroughIndex && stateMachine.isStoreSlow) this.prefetchEntries();
-    if (this.isFetching) return true;
+    if (this.stage === 'fetching') return true;
     this.currentEntry ??= this.predecodedEntries.shift() ?? this.decode(entry);
     const step = stateMachine.applyEntry(this.currentEntry);
     this.endPrefetch('command');
@@ -207,13 +220,8 @@ export class Applier {
 
   private prefetch(scope: keyof Applier['prefetchClosers'], lookups: readonly Lookup[]): void {
     if (lookups.length === 0) return;
-    this.isFetching = true;
-    this.prefetchClosers[scope] = this.context.stateMachine.prefetch(lookups, (error) => {
-      this.isFetching = false;
-      if (this.isHalted) return;
-      if (error === undefined) this.scheduleSlice();
-      else this.context.fail(error);
-    });
+    this.beginFetch();
+    this.prefetchClosers[scope] = this.context.stateMachine.prefetch(lookups, (error) => this.endFetch(error));
   }
 
   private endPrefetch(scope: keyof Applier['prefetchClosers']): void {
@@ -243,16 +251,21 @@ export class Applier {
   }
 
   private fetchStoreRange(range: StoreRange): void {
-    this.isFetching = true;
-    this.context.store.fetchRange(range, (error, records) => {
-      this.isFetching = false;
-      if (this.isHalted) return;
-      if (error !== undefined) {
-        this.context.fail(error);
-        return;
-      }
-      this.context.stateMachine.provideRecords(range, records);
-      this.scheduleSlice();
-    });
+    this.beginFetch();
+    this.context.store.fetchRange(range, (error, records) =>
+      this.endFetch(error, () => this.context.stateMachine.provideRecords(range, records)),
+    );
+  }
+
+  private beginFetch(): void {
+    if (this.stage !== 'halted') this.stage = 'fetching';
+  }
+
+  private endFetch(error: Error | undefined, provideRecords?: () => void): void {
+    if (this.stage === 'halted') return;
+    this.stage = 'applying';
+    if (error !== undefined) return this.context.fail(error);
+    provideRecords?.();
+    this.scheduleSlice();
   }
 }
