@@ -91,8 +91,8 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:crypto', 'croner'],
   },
   gateway: {
-    code: ['base', 'kv', 'wire', 'certificates', 'backup', 'http2', 'transport', 'server', 'kit'],
-    files: clientEntries,
+    code: ['base', 'kv', 'wire', 'certificates', 'backup', 'http2', 'transport', 'server'],
+    files: [...clientEntries, 'src/kit/internal.ts'],
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
   embedded: { code: ['base', 'server', 'gateway'], files: ['src/client/access/initial.ts'], modules: ['node:timers'] },
@@ -148,6 +148,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
 const entryPoints = [
   ...clientEntries,
   'src/kit/index.ts',
+  'src/kit/internal.ts',
   'src/embedded/index.ts',
   'src/sim/index.ts',
   // Inlined into the chaos report and run by the browser.
@@ -392,6 +393,7 @@ describe('the rules detect violations', () => {
     ['src/wire/a.ts', "import { apply } from '../kv/apply.js';", 'only types of kv'],
     ['src/client/a.ts', "const server = import('../server/server.js');", 'nothing of server'],
     ['src/kit/a.ts', "import { b } from '../client/arguments.js';", 'nothing of client'],
+    ['src/gateway/a.ts', "import { b } from '../kit/task/admin.js';", 'nothing of kit'],
     ['src/elsewhere/a.ts', "import { a } from './b.js';", 'not in the import table'],
     ['src/sim/a.ts', "import { connect } from 'node:net';", 'may not import node:net'],
     ['src/server/a.ts', "export { b } from '../raft/b.js';", 'only entry points'],

@@ -4,24 +4,27 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { KvorumClient } from '../../client/index.js';
-import { skipEvent } from '../../kit/log/cursors.js';
-import { listEvents, listFollowers } from '../../kit/log/inspect.js';
-import { formatStreamVersion, LogKeys } from '../../kit/log/layout.js';
-import { parseInstance } from '../../kit/service/layout.js';
-import { TaskAdmin } from '../../kit/task/admin.js';
-import { previewValue } from '../../kit/task/details.js';
-import { createFailurePredicate, type FailureFilter } from '../../kit/task/failure-filter.js';
-import { TaskKeys } from '../../kit/task/layout.js';
-import { parseJournalEntry } from '../../kit/task/records.js';
-import { readSchedules } from '../../kit/task/schedule-records.js';
-import type { SchedulePageOptions } from '../../kit/task/schedule-types.js';
-import type {
-  DeadLetterOptions,
-  DiscardOptions,
-  InspectOptions,
-  RetryTaskOptions,
-  TaskState,
-} from '../../kit/task/types.js';
+import {
+  createFailurePredicate,
+  formatStreamVersion,
+  listEvents,
+  listFollowers,
+  LogKeys,
+  parseInstance,
+  parseJournalEntry,
+  previewValue,
+  readSchedules,
+  skipEvent,
+  TaskAdmin,
+  TaskKeys,
+  type DeadLetterOptions,
+  type DiscardOptions,
+  type FailureFilter,
+  type InspectOptions,
+  type RetryTaskOptions,
+  type SchedulePageOptions,
+  type TaskState,
+} from '../../kit/internal.js';
 import { HttpError, invalidArgumentError } from './problem.js';
 
 const keysMax = 1_000;

@@ -1,7 +1,7 @@
 // Runs the kit's search for logs, task queues and services over a node's own reads, all at one revision.
 
 import type { ByteString } from '../../base/bytes.js';
-import { discoverKit, type KitResource } from '../../kit/overview/discovery.js';
+import { discoverKit, type KitResource } from '../../kit/internal.js';
 import type { RouteContext } from './route.js';
 import { readChildren } from './tree-level.js';
 

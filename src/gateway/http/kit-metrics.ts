@@ -1,6 +1,6 @@
 // Formats the kit's overview in the text format of Prometheus.
 
-import type { KitOverview, KitSummary, TruncatedFigure } from '../../kit/overview/types.js';
+import type { KitOverview, KitSummary, TruncatedFigure } from '../../kit/internal.js';
 
 interface KitGauge {
   readonly name: string;

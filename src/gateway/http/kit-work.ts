@@ -6,20 +6,28 @@ import { toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KvorumClient } from '../../client/index.js';
 import { nextKey } from '../../client/internal.js';
-import { checkName, checkPrefix } from '../../kit/common/arguments.js';
-import { newId } from '../../kit/common/ids.js';
-import { createValueSerializer, jsonSpec, schemalessSerializer } from '../../kit/common/values.js';
-import { EventFormats } from '../../kit/log/formats.js';
-import { LogKeys, parseLogSettings } from '../../kit/log/layout.js';
-import { trim } from '../../kit/log/retention.js';
-import { LogStore } from '../../kit/log/store.js';
-import { commitAppend, prepareAppend, preparePublish } from '../../kit/log/writes.js';
-import { TaskAdmin } from '../../kit/task/admin.js';
-import { TaskKeys } from '../../kit/task/layout.js';
-import { parseTaskRecord } from '../../kit/task/records.js';
-import { parseRetryOptions } from '../../kit/task/settings.js';
-import { TaskQueueClient } from '../../kit/task/task.js';
-import type { ValuePreview } from '../../kit/task/types.js';
+import {
+  checkName,
+  checkPrefix,
+  commitAppend,
+  createValueSerializer,
+  EventFormats,
+  jsonSpec,
+  LogKeys,
+  LogStore,
+  newId,
+  parseLogSettings,
+  parseRetryOptions,
+  parseTaskRecord,
+  prepareAppend,
+  preparePublish,
+  schemalessSerializer,
+  TaskAdmin,
+  TaskKeys,
+  TaskQueueClient,
+  trim,
+  type ValuePreview,
+} from '../../kit/internal.js';
 import { taskNotFoundError } from './kit-admin.js';
 import { commitOnce, type KitResponse } from './kit-idempotency.js';
 import { HttpError, invalidArgumentError } from './problem.js';

@@ -4,12 +4,25 @@ import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/index.js';
-import { taskStates } from '../../../kit/task/layout.js';
+import type { TaskState } from '../../../kit/internal.js';
 import { integerSchema, keySchema } from '../parameters.js';
 import { HttpError, invalidArgumentError, toProblem } from '../problem.js';
 import { decodeUtf8 } from '../reply.js';
 import type { RouteContext } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
+
+/** The kit's own list would load the kit when a node starts. The compiler checks that this one is complete. */
+const taskStates = Object.keys({
+  ready: true,
+  delayed: true,
+  waiting: true,
+  running: true,
+  stuck: true,
+  dead: true,
+  succeeded: true,
+  cancelled: true,
+  discarded: true,
+} satisfies Record<TaskState, true>) as TaskState[];
 
 export const prefixSchema = keySchema.describe('The key prefix that was passed to log(), task() or service().');
 export const limitSchema = integerSchema(1, 1_000)

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import type { ByteString } from '../../../base/bytes.js';
-import type { KitOverview } from '../../../kit/overview/types.js';
+import type { KitOverview } from '../../../kit/internal.js';
 import { lazyImport } from '../../lazy-import.js';
 import { formatKitMetrics } from '../kit-metrics.js';
 import { jsonReply } from '../reply.js';
@@ -10,7 +10,7 @@ import { defineRoute, type Route, type RouteContext } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
 import { decodeText, withKitClient } from './kit-common.js';
 
-const importOverview = lazyImport(() => import('../../../kit/overview/overview.js'));
+const importOverview = lazyImport(() => import('../../../kit/internal.js'));
 
 const parameters = {
   prefix: z.array(z.string()).describe('The prefix of a queue or log. Repeat the parameter for up to 50 of them.'),
