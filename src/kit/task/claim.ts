@@ -18,11 +18,11 @@ import {
   type ParentLink,
 } from './envelope.js';
 import { decodeUndoCause, interruptedError } from './errors.js';
-import { needsOtherCodeVersion } from './first-run.js';
 import { readCurrentHistory, buildHistoryWrites } from './history.js';
 import { Journal, type StepState } from './journal.js';
 import { buildHolderHint } from './key-holders.js';
 import { Mailbox } from './mailbox.js';
+import { needsOtherCodeVersion, wasStartedByLegacyWorker } from './older-workers.js';
 import type { QueueWorkers } from './queue-workers.js';
 import {
   planOrderingKeyRelease,
@@ -221,7 +221,7 @@ export class Claim {
   }
 
   get #wasRunByLegacyWorker(): boolean {
-    return !this.#isFirstRun && this.queueEntry.code === undefined && this.#inputEnvelope === undefined;
+    return !this.#isFirstRun && wasStartedByLegacyWorker(this.queueEntry, this.#inputEnvelope !== undefined);
   }
 
   /** Whether the task may have steps from an earlier claim. */

@@ -1,7 +1,7 @@
 // Finds the tasks that a worker of 0.2.0 has delayed because it cannot run them. Such a worker would claim them
 // again each time that they return to its partitions, so a newer worker claims them while they are delayed.
 
-import { needsOtherCodeVersion } from './first-run.js';
+import { needsOtherCodeVersion } from './older-workers.js';
 import type { ClaimableTask } from './ready-partitions.js';
 import type { QueueWorkers } from './queue-workers.js';
 import { parseTaskRecord, parseQueueEntry } from './records.js';

@@ -19,9 +19,9 @@ import {
   JournalMismatch,
   requestedDelayMs,
 } from './errors.js';
-import { newerInputMessage } from './first-run.js';
 import type { StepState } from './journal.js';
 import type { KnownMismatches } from './known-mismatches.js';
+import { newerInputMessage } from './older-workers.js';
 import { noPayload, type TaskFailure } from './records.js';
 import { HandlerRun, type UserCallCounter } from './run.js';
 import type { QueueContext } from './settings.js';

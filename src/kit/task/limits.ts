@@ -8,6 +8,7 @@ import { checkInteger, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { parseRecord } from '../common/json-record.js';
 import type { TaskKeys } from './layout.js';
+import { describeIgnoredLimits, isLegacyWorker } from './older-workers.js';
 import { readWorkers } from './queue-workers.js';
 import { readOverdueHandlers } from './overdue.js';
 import type { QueueLimits, QueueLimitStatus } from './types.js';
@@ -104,10 +105,6 @@ async function updateLimits(
   });
 }
 
-export function describeIgnoredLimits(prefix: string, ignoredBy: number): string {
-  return `workers of kvorum 0.2.0 ignore limits and pauses, and ${prefix} has ${ignoredBy} of them; upgrade or stop them`;
-}
-
 async function countLegacyWorkers(kv: Store, layout: TaskKeys): Promise<number> {
-  return (await readWorkers(kv, layout)).filter(({ registration }) => registration === undefined).length;
+  return (await readWorkers(kv, layout)).filter(isLegacyWorker).length;
 }

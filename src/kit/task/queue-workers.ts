@@ -4,6 +4,7 @@
 import type { Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
 import type { TaskKeys } from './layout.js';
+import { isLegacyWorker } from './older-workers.js';
 import type { TaskQueueEntry } from './records.js';
 
 /** The value of w/<id>. */
@@ -67,11 +68,11 @@ export class QueueWorkers {
    * work. Workers of 0.2.0 are not relied on for it, because they go by their own clocks.
    */
   get runsTimers(): boolean {
-    return this.#all.find(({ registration }) => registration !== undefined)?.id === this.ownId;
+    return this.#all.find((worker) => !isLegacyWorker(worker))?.id === this.ownId;
   }
 
   get hasLegacyWorker(): boolean {
-    return this.#all.some(({ registration }) => registration === undefined);
+    return this.#all.some(isLegacyWorker);
   }
 
   get lowestCodeVersion(): number {

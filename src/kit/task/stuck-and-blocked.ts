@@ -7,6 +7,7 @@ import { BlockerFinder } from './blockers.js';
 import { forEachInBatches } from './child-records.js';
 import type { TaskKeys } from './layout.js';
 import { findLocation, type TaskLocation } from './locate.js';
+import { hasChildKeys } from './older-workers.js';
 import { parseTaskRecord, type TaskQueueEntry } from './records.js';
 import type { TaskStore } from './state-change.js';
 
@@ -73,17 +74,6 @@ export async function countBlocked(
     if (await scanQueueEntries(kv, { prefix: layout[state] }, scannedMax, onPage)) isTruncated = true;
   }
   return { count: blockedIds.size, isTruncated: isTruncated || budget.tasksLeft < 0 || scanBudget.keysLeft < 0 };
-}
-
-/**
- * Recognizes a parent that a worker of 0.3.0 has suspended, whose queue entry lacks `awaitsChildren`. Its record can be large,
- * so this reads the first key of its mailbox, where the keys of the children sort first.
- */
-async function hasChildKeys(kv: TaskStore, layout: TaskKeys, { id, isResumed }: TaskQueueEntry): Promise<boolean> {
-  if (isResumed !== true) return false;
-  const prefix = `${layout.mailboxesPrefix}${id}\0`;
-  const [first] = await kv.range({ prefix, limit: 1, keysOnly: true }).all();
-  return /^\d+\/c\//.test(first?.keyText.slice(prefix.length) ?? '');
 }
 
 interface ScannedTask {

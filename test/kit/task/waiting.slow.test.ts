@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
-import { newerInputMessage } from '../../../src/kit/task/first-run.js';
+import { newerInputMessage } from '../../../src/kit/task/older-workers.js';
 import { iterations } from '../../iterations.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
