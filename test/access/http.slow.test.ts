@@ -5,6 +5,8 @@ import { z } from 'zod';
 import type { KvorumClient } from '../../src/client/index.js';
 import { routes } from '../../src/gateway/http/routes/index.js';
 import { Fatal, task } from '../../src/kit/index.js';
+// The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
+import '../../src/kit/internal.js';
 import { HttpCaller, type Options, type Response } from '../gateway/http/caller.js';
 
 const users = ['idle', 'reader', 'writer', 'editor', 'admin'] as const;

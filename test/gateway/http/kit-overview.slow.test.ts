@@ -5,8 +5,8 @@ import { z } from 'zod';
 import { setWallClockEpoch } from '../../../src/client/access/access.js';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../../src/kit/index.js';
-import { readOverview } from '../../../src/kit/overview/overview.js';
-import type { KitOverview, KitSummary } from '../../../src/kit/overview/types.js';
+// The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
+import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { compactAll } from '../../kit/faults.js';

@@ -5,6 +5,8 @@ import { z } from 'zod';
 import { setWallClockEpoch } from '../../../src/client/access/access.js';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { log, service, task } from '../../../src/kit/index.js';
+// The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
+import '../../../src/kit/internal.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { HttpCaller, type Options } from './caller.js';
 
