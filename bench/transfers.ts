@@ -23,7 +23,7 @@ import { startDelayingProxy } from '../src/local/peer-proxies.js';
 import { Mirror } from '../src/mirror/mirror.js';
 import { systemEnv } from '../src/mirror/outages.js';
 import { DistantMember } from '../test/e2e/distant-member.js';
-import { cleanUpAll, onCleanup, startSingleNode, untilAllCaughtUp } from '../test/e2e/processes.js';
+import { cleanUpAll, onCleanup, startSingleNode } from '../test/e2e/processes.js';
 import { until, waitTimeoutMs } from '../test/waiting.js';
 import { median } from './ratios.js';
 
@@ -97,7 +97,7 @@ const transfers: Readonly<Record<string, Transfer>> = {
       console.log(`${member.leaderLossesDuringSnapshot} changes of the leader were logged during the snapshot`);
       process.exitCode = 1;
     }
-    await untilAllCaughtUp(member.cluster, member.client);
+    await member.untilCaughtUp();
     return tookMs;
   },
   backup: (member, distance) =>

@@ -3,7 +3,10 @@
 
 import { expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
-import { failing, Pair, stateOf } from './mirror-pair.js';
+import { OutageRetrier } from '../../src/mirror/outages.js';
+import { recordKey } from '../../src/mirror/record.js';
+import { MirrorTarget, type MirrorStep } from '../../src/mirror/target.js';
+import { envOf, failing, Pair, stateOf } from './mirror-pair.js';
 
 /** Two such values fill a step of the copy, and one fills a later step. */
 const valueBytes = 200_000;
@@ -56,7 +59,7 @@ test('the copy reads no pages, and both phases keep several steps in flight unle
   await expectSameKeys(pair);
 });
 
-test('steps that overtake each other or lose their response are applied once, in order', async () => {
+test('steps that are late or lose their response are applied once', async () => {
   await using pair = await Pair.start();
   const lost = new KvorumError('TIMEOUT', 'lost', { outcome: 'unknown' });
   const target = failing(pair.target, async (call, txn) => {
@@ -76,20 +79,55 @@ test('steps that overtake each other or lose their response are applied once, in
   expect(await pair.compare()).toBe(9);
 });
 
+/** A step that puts the keys, whose record has the revision. */
+function stepOf(revision: number, keys: readonly string[], value = ''): MirrorStep {
+  const record = { source: 's', range: {}, phase: 'following', revision, through: undefined, writer: 'w' } as const;
+  return { writes: keys.map((put) => ({ put, value })), record };
+}
+
+function targetOf({ to }: Pair, client: Kvorum): MirrorTarget {
+  return new MirrorTarget(client, new OutageRetrier(envOf(to)), envOf(to), new AbortController().signal);
+}
+
+test('a step that arrives before its predecessor is written after it', async () => {
+  await using pair = await Pair.start();
+  let hasOvertaken = false;
+  const delaying = failing(pair.target, async (call, txn) => {
+    if (call === 2) await pair.to.waitFor(() => hasOvertaken);
+    const result = await txn();
+    if (call === 3) hasOvertaken = true;
+    return result;
+  });
+  const target = targetOf(pair, delaying);
+  await Promise.all([1, 2, 3].map((at) => target.write(stepOf(at, ['k'], `${at}`))));
+  expect((await pair.target.history('k')).map(({ entry }) => entry?.text())).toEqual(['3', '2', '1']);
+});
+
 test('no step is written after one that has failed', async () => {
   await using pair = await Pair.start();
   const rejected = new Error('rejected');
-  const target = replacing(pair.target, 'txn', (transaction, options) => {
-    const isRejected = transaction.success?.some(
-      (step) => 'put' in step && Buffer.from(step.put as string).toString() === 'k 2',
-    );
-    return isRejected === true ? Promise.reject(rejected) : pair.target.txn(transaction, options);
-  });
-  await writeLargeValues(pair.source, 'k', 10);
-  expect(await pair.mirror({ target }).ended).toBe(rejected);
-  expect(await pair.target.count({ prefix: 'k ' })).toBe(2);
-  await pair.bring();
-  await expectSameKeys(pair);
+  const target = targetOf(
+    pair,
+    failing(pair.target, (call) => (call === 2 ? Promise.reject(rejected) : undefined)),
+  );
+  const results = await Promise.allSettled([1, 2, 3].map((at) => target.write(stepOf(at, [`k${at}`]))));
+  expect(results).toMatchObject([{ status: 'fulfilled' }, { reason: rejected }, { reason: rejected }]);
+  await expect(target.write(stepOf(4, ['k4']))).rejects.toBe(rejected);
+  expect(await stateOf(pair.target)).toEqual([['k1', '']]);
+});
+
+test('a step that is too large is written in pieces between its neighbours', async () => {
+  await using pair = await Pair.start();
+  const target = targetOf(pair, pair.target);
+  const large = stepOf(3, ['a', 'b', 'c'], 'x'.repeat(800_000));
+  await Promise.all([
+    target.write(stepOf(1, ['a'])),
+    target.write(large, () => [stepOf(2, ['a', 'b'], 'piece'), stepOf(3, ['c'], 'piece')]),
+    target.write(stepOf(4, ['c'], 'last')),
+  ]);
+  const records = await pair.target.history(recordKey);
+  expect(records.map(({ entry }) => entry?.json())).toMatchObject([4, 3, 2, 1].map((revision) => ({ revision })));
+  expect((await pair.target.get('c'))?.text()).toBe('last');
 });
 
 test('a copy whose stream is interrupted continues at the same revision', async () => {

@@ -87,6 +87,14 @@ export class DistantMember {
     return (this.find('snapshotArrived')?.time ?? NaN) - (this.find('snapshotOffered')?.time ?? NaN);
   }
 
+  /** Waits until n3 has applied what is committed now. Writes may continue meanwhile. */
+  async untilCaughtUp(): Promise<void> {
+    const commitIndex = Math.max(...(await this.readMetric('kvorum_raft_commit_index')));
+    const readApplied = (): Promise<number[]> =>
+      this.readMetric('kvorum_applied_index', this.cluster.endpoints.slice(2));
+    await until(async () => Math.min(...(await readApplied())) >= commitIndex, 'n3 to catch up');
+  }
+
   /** How often a node logged a new leader, or the loss of one, while n3 received its snapshot. */
   get leaderLossesDuringSnapshot(): number {
     const [fromMs = 0, toMs = 0] = [this.find('snapshotOffered')?.time, this.find('snapshotArrived')?.time];
@@ -97,12 +105,12 @@ export class DistantMember {
     return this.events.find(({ event }) => event === name);
   }
 
-  /** The values of n1 and n2. */
-  private readMetric(name: string): Promise<number[]> {
+  /** By default, the values of n1 and n2. */
+  private readMetric(name: string, addresses = this.cluster.endpoints.slice(0, 2)): Promise<number[]> {
     const read = async (address: string): Promise<number> => {
       const text = await (await fetch(`http://${address}/metrics`)).text();
       return Number(new RegExp(`^${name} (\\d+)`, 'm').exec(text)?.[1]);
     };
-    return Promise.all(this.cluster.endpoints.slice(0, 2).map(read));
+    return Promise.all(addresses.map(read));
   }
 }

@@ -65,6 +65,7 @@ import { taskChildMutants } from './task-children.js';
 import { taskWaitMutants } from './task-waits.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
+import { transferWindowMutants } from './transfer-windows.js';
 import { watchMutants } from './watches.js';
 
 export const mutants: readonly Mutant[] = [
@@ -93,6 +94,7 @@ export const mutants: readonly Mutant[] = [
   ...slotMutants,
   ...bufferPoolMutants,
   ...snapshotMutants,
+  ...transferWindowMutants,
   ...levelSnapshotMutants,
   ...scanMutants,
   ...countMutants,

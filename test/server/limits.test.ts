@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { Setting } from '../../src/base/settings.js';
-import { watchWindowBytes } from '../../src/client/watch/subscription.js';
+import { watchWindowBytes, watchWindowBytesMax } from '../../src/client/watch/subscription.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import { queuedHeavyReadsPerCallerMax, queuedHeavyReadsMax } from '../../src/server/api/heavy-reads.js';
@@ -43,6 +43,7 @@ test.each([
   ['… ranges per watch', wireLimits.watchRangesMax],
   ['… ranges per watch', wireLimits.streamArgumentBytesMax],
   ['… data sent ahead', watchWindowBytes],
+  ['… data sent ahead', watchWindowBytesMax],
   ['open sessions', kvLimits.sessionsMax],
   ['sessions opened per connection', sessionsPerConnectionMax],
   ['writes in flight per session', kvLimits.sessionWindow],
