@@ -53,28 +53,33 @@ function readAt(bench: Bench, revision: number, offset = 0): KeyRecord[] {
 const keyOf = fc.constantFrom('', 'a', 'ab', 'b', 'c', '\xff');
 const valueOf = fc.string({ maxLength: 4 });
 
-/** Each action makes an operation from the current revision. */
-const actionOf: fc.Arbitrary<(revision: number) => ClientOperation> = fc.oneof(
-  { weight: 6, arbitrary: fc.tuple(keyOf, valueOf).map((entry) => () => put(...entry)) },
-  {
-    weight: 2,
-    arbitrary: fc
-      .tuple(keyOf, fc.constantFrom(7, 8))
-      .map(([key, leaseId]) => () => ({ kind: 'put' as const, key, value: bytes('leased'), leaseId })),
-  },
-  { weight: 2, arbitrary: keyOf.map((key) => () => del(key)) },
-  { weight: 1, arbitrary: keyOf.map((key) => () => deleteRange(key, undefined)) },
-  { weight: 1, arbitrary: fc.nat(8).map((back) => (revision) => ({ kind: 'compact', revision: revision - back })) },
-  {
-    weight: 1,
-    arbitrary: fc
-      .constantFrom(2, 2 ** 45)
-      .map((by) => (revision) => ({ kind: 'raiseRevision', revision: revision + by })),
-  },
+/** Makes an operation from the current revision. */
+type Action = (revision: number) => ClientOperation;
+
+function weighted<Input>(
+  weight: number,
+  inputOf: fc.Arbitrary<Input>,
+  create: (input: Input, revision: number) => ClientOperation,
+): fc.WeightedArbitrary<Action> {
+  return { weight, arbitrary: inputOf.map((input) => (revision: number) => create(input, revision)) };
+}
+
+const actionOf = fc.oneof(
+  weighted(6, fc.tuple(keyOf, valueOf), (entry) => put(...entry)),
+  weighted(2, fc.tuple(keyOf, fc.constantFrom(7, 8)), ([key, leaseId]) => ({
+    kind: 'put',
+    key,
+    value: bytes('leased'),
+    leaseId,
+  })),
+  weighted(2, keyOf, (key) => del(key)),
+  weighted(1, keyOf, (key) => deleteRange(key, undefined)),
+  weighted(1, fc.nat(8), (back, revision) => ({ kind: 'compact', revision: Math.max(1, revision - back) })),
+  weighted(1, fc.constantFrom(2, 2 ** 45), (by, revision) => ({ kind: 'raiseRevision', revision: revision + by })),
 );
 
 /** Returns the store, and the revisions at which it has been. */
-function runActions(actions: readonly (readonly [(revision: number) => ClientOperation, number])[]) {
+function runActions(actions: readonly (readonly [Action, number])[]) {
   const bench = new Bench();
   for (const leaseId of [7, 8]) bench.run({ kind: 'grantLease', leaseId, ttlMs: 3_600_000 });
   const revisions = [bench.run(put('first', '1')).revision];

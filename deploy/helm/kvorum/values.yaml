@@ -62,12 +62,14 @@ persistence:
 restore:
   # The entry of extraVolumes or extraVolumeClaimTemplates that holds the backup. Every pod mounts it.
   volume: ''
-  # The path of the backup in that volume.
+  # The path of the backup in that volume or, with --time or --revision in extraArgs, of a directory of backups.
   file: ''
   # For an encrypted backup: a secret whose key `identity` holds the age private key.
   identitySecret: ''
   # Accept a salvaged backup, which is incomplete.
   acceptDataLoss: false
+  # More options of `kvorum backup restore`, such as --time=2026-01-31T14:06:00Z or --short-revisions.
+  extraArgs: []
   # Change this to restore the same file into a release of the same name again.
   id: ''
 

@@ -63,6 +63,13 @@ describeWithProgram('helm', 'the chart', (helm) => {
     expect(statefulSetOf(denying).template).toEqual(statefulSetOf(plain).template);
   });
 
+  test('passes a moment to the restore', async () => {
+    const restore = { volume: 'backups', file: 'hourly', extraArgs: ['--time=2026-01-30T14:07:00+01:00'] };
+    const manifests = await render(helm, { restore, extraVolumes: [{ name: 'backups', emptyDir: {} }] });
+    const args: unknown = expect.arrayContaining(['/mnt/restore/hourly', ...restore.extraArgs]);
+    expect(statefulSetOf(manifests).template.spec).toMatchObject({ initContainers: [{ args }] });
+  });
+
   test('gives the initial access from a secret to the node and to its restore', async () => {
     const restoring = {
       restore: { volume: 'backups', file: 'a.backup' },
@@ -144,6 +151,7 @@ describeWithProgram('helm', 'the chart', (helm) => {
   test.each([
     [{ restore: { file: 'a.backup' } }, 'restore.volume must name'],
     [{ restore: { volume: 'backups' } }, 'need restore.file'],
+    [{ restore: { extraArgs: ['--revision=5'] } }, 'need restore.file'],
     [{ tls: { caBundle: { configMap: 'a', secret: 'b' } } }, 'set one of them'],
     [{ replicas: 1 }, 'replicas must be 3, 5 or 7, not 1'],
     [{ replicas: 4 }, 'replicas must be 3, 5 or 7, not 4'],

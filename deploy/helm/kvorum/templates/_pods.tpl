@@ -110,6 +110,7 @@ securityContext:
     {{- if .Values.restore.acceptDataLoss }}
     - --accept-data-loss
     {{- end }}
+    {{- with .Values.restore.extraArgs }}{{ toYaml . | nindent 4 }}{{ end }}
   env:
     {{- include "kvorum.nodeEnv" . | nindent 4 }}
     {{- if .Values.tls.enabled }}{{ include "kvorum.clientEnv" . | nindent 4 }}{{ end }}

@@ -78,7 +78,7 @@
 {{- end -}}
 {{- end -}}
 {{- end -}}
-{{- else if or $restore.volume $restore.identitySecret -}}
-{{- fail "restore.volume and restore.identitySecret need restore.file, or the cluster would start empty: set it, or remove them" -}}
+{{- else if or $restore.volume $restore.identitySecret $restore.extraArgs -}}
+{{- fail "restore.volume, restore.identitySecret and restore.extraArgs need restore.file, or the cluster would start empty: set it, or remove them" -}}
 {{- end -}}
 {{- end -}}
