@@ -126,6 +126,6 @@ test.each(Object.entries(protocols))(
 );
 
 test('the table of the etcd protocol has every method that needs a user', () => {
-  const guarded = methodNames.filter((name) => !name.startsWith('Health.') && name !== 'Auth.Authenticate');
+  const guarded = methodNames.filter((name) => !/^(Health\.|Auth\.(Authenticate|AuthStatus)$)/.test(name));
   expect(new Set(etcdRightsTable(0n).map(({ method }) => method))).toEqual(new Set(guarded));
 });

@@ -15,8 +15,26 @@ function mutantsOf(prefix: string, service: string, rows: readonly Row[]): Mutan
 }
 
 const stepsTest = 'each step sees the state before the transaction and the earlier steps, never the present';
+const stalledStreamTest =
+  'a stream reads nothing while its client stalls, and then continues at the revision of its start';
 
 export const etcdApiMutants: readonly Mutant[] = [
+  ...mutantsOf('ERS', 'range-stream', [
+    [
+      'a range stream reads on while its client stalls',
+      'kv/range-stream.ts',
+      'await out.waitForDrain();',
+      'await Promise.resolve();',
+      stalledStreamTest,
+    ],
+    [
+      'the later pages of a range stream are of the latest revision',
+      'kv/range-stream.ts',
+      'revision: view.revision }, { reverse',
+      'revision: view.context.cluster().revision }, { reverse',
+      stalledStreamTest,
+    ],
+  ]),
   ...mutantsOf('EKV', 'kv', [
     [
       'the header of a range names the applied revision instead of the one that was read',
@@ -34,7 +52,7 @@ export const etcdApiMutants: readonly Mutant[] = [
     ],
     [
       'a lagging node reports a committed revision as a future one',
-      'kv/service.ts',
+      'kv/range.ts',
       'request.serializable && request.revision <= context.cluster().revision',
       'request.serializable',
       'a revision that this node has not applied yet is not reported as a future one',

@@ -4,7 +4,7 @@
 
 import { etcdApiLevel } from '../../kv/format-level.js';
 import type { Principal } from '../backend.js';
-import { isTokenExpiredOrRevoked } from './auth/caller.js';
+import { isTokenExpiredOrRevoked, needsNoCredentials } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
@@ -114,7 +114,7 @@ export class EtcdDispatcher implements EtcdServer {
     const principal = authenticate?.(name, call) ?? call.principal;
     call.principal = principal instanceof Promise ? await principal : principal;
     // A client that is logging in has no user yet, and so no limits and no right to write.
-    if (name === 'Auth.Authenticate') return;
+    if (needsNoCredentials(name)) return;
     slots.lastPrincipal = call.principal;
     // Keep-alives are exempt from the connection limit, so that a user at that limit does not lose its
     // leases.

@@ -54,6 +54,7 @@ function buildStatus(context: EtcdContext): MethodResponse<'Maintenance.Status'>
     dbSizeInUse: health?.quota?.dataBytes ?? status.dbBytes,
     // Without a store quota, the disk is the limit.
     dbSizeQuota: health?.quota?.quotaBytes ?? status.dbBytes + (health?.diskFreeBytes ?? 0),
+    downgradeInfo: { enabled: false },
     leader: status.leaderId === undefined ? 0n : context.etcdMemberId(status.leaderId),
     raftIndex: status.commitIndex,
     raftTerm: header.raft_term,

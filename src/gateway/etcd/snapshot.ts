@@ -4,7 +4,7 @@
 import { FrameWriter, type Frame } from '../../backup/frames.js';
 import { padFinalFrameBody } from '../../backup/padding.js';
 import { BackupVerifier } from '../../backup/verifier.js';
-import type { EtcdContext } from './context.js';
+import { etcdVersion, type EtcdContext } from './context.js';
 import { etcdErrors } from './errors.js';
 import type { MethodResponse } from './proto/methods.js';
 import type { EtcdCall, ResponseStream } from './service.js';
@@ -30,7 +30,7 @@ export async function sendSnapshot(
   try {
     for await (const chunk of context.backend.backup(context.backendCallOptions(call, chunkTimeoutMs))) {
       for await (const frame of verifier.pushWithFrames(chunk)) {
-        out.send({ header: context.buildHeader(), blob: encodeFrame(writer, frame) });
+        out.send({ header: context.buildHeader(), blob: encodeFrame(writer, frame), version: etcdVersion });
         await out.waitForDrain();
         await yieldToEventLoop();
       }

@@ -58,7 +58,8 @@ test('authentication can be enabled only with a root user, and then needs a logi
   );
   expect(await statusOf(login('root', 'wrong'))).toMatch(/^3 etcdserver: authentication failed/);
   root = await login('root', 'secret');
-  expect((await node.call('Auth.AuthStatus', {}, root)).enabled).toBe(true);
+  for (const caller of [root, {}, { token: 'stale' }])
+    expect((await node.call('Auth.AuthStatus', {}, caller)).enabled).toBe(true);
   expect(await statusOf(node.call('Auth.UserDelete', { name: 'root' }, root))).toBe(
     '3 etcdserver: invalid auth management',
   );

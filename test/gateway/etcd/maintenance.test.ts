@@ -29,6 +29,8 @@ test('the status names this member and the leader by the ids of the member list'
     leader: await idOf(cluster.leader),
     errors: [],
     isLearner: false,
+    storageVersion: '3.5.0',
+    downgradeInfo: { enabled: false, targetVersion: '' },
   });
   expect(status.header?.member_id).toBe(await idOf(name));
   const { members } = await node.call('Cluster.MemberList', {});
@@ -67,6 +69,7 @@ test('a snapshot is a valid backup with every completed write, in a size that et
     expect(await stream.ended()).toBe('OK');
     const file = Buffer.concat(stream.responses.map(({ blob }) => blob));
     expect(file.length % 512).toBe(32);
+    expect(stream.responses[0]?.version).toBe('3.5.30');
     const verifier = new BackupVerifier();
     await verifier.push(file);
     expect(verifier.end().revision).toBe(revision);

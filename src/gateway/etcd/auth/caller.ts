@@ -13,11 +13,18 @@ import type { EtcdCall } from '../service.js';
 /** These services respond from the node's own state, so no command or query would authorize them. */
 const localServicePattern = /^(Cluster|Maintenance|Auth)\./;
 
+/**
+ * A client makes these calls before it logs in. Their token is ignored, because a client that logs in again still
+ * sends its expired one.
+ */
+export function needsNoCredentials(name: MethodName): boolean {
+  return name === 'Auth.Authenticate' || name === 'Auth.AuthStatus';
+}
+
 /** The user of the call's token, or else the identity of its connection. */
 export function authenticate(context: EtcdContext, name: MethodName, call: EtcdCall): Principal | Promise<Principal> {
   const isOpen = call.token === undefined && context.backend.isAccessEnabled() === false;
-  // Ignore the token of a login, because a client that logs in again still sends its expired token.
-  return isOpen || name === 'Auth.Authenticate' ? call.principal : identify(context, name, call);
+  return isOpen || needsNoCredentials(name) ? call.principal : identify(context, name, call);
 }
 
 async function identify(context: EtcdContext, name: MethodName, call: EtcdCall): Promise<Principal> {

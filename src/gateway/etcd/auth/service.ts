@@ -8,7 +8,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { EtcdCall, Handlers } from '../service.js';
 import { roleHandlers } from './roles.js';
-import { authErrors, changeAuthTable, readAuthTable, type AuthTable } from './table.js';
+import { authErrors, changeAuthTable, readAuthState, type AuthTable } from './table.js';
 import { rootUser, userHandlers } from './users.js';
 
 /**
@@ -29,7 +29,8 @@ export function authService(context: EtcdContext): Handlers {
     'Auth.AuthDisable': (_request, call) =>
       changeAuthTable(context, call, ({ isEnabled }) => (isEnabled ? [{ kind: 'disable' }] : [])),
     'Auth.AuthStatus': async (_request, call) => {
-      const { isEnabled, version } = await readAuthTable(context, call);
+      const { isEnabled, version } = await readAuthState(context, call);
+      if (!isEnabled && context.cluster().revision === 0) await context.ensureNonZeroRevision(call);
       return { header: context.buildHeader(), enabled: isEnabled, authRevision: version };
     },
     'Auth.Authenticate': async ({ name, password }, call) => {

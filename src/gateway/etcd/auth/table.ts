@@ -5,11 +5,14 @@ import type { AccessChange } from '../../../kv/access/model.js';
 import type { AccessPage } from '../../../wire/clients/responses.js';
 import { checkAccessChange } from '../../../kv/access/validation.js';
 import type { Principal } from '../../backend.js';
+import { gatewayPrincipal } from '../../context.js';
 import type { EtcdContext, Header } from '../context.js';
 import { serverError } from '../errors.js';
 import type { EtcdCall } from '../service.js';
 
 export type AuthTable = Pick<AccessPage, 'version' | 'isEnabled' | 'users' | 'roles'>;
+
+const lastPossibleName = 'z'.repeat(64);
 
 export const authErrors = {
   userExists: serverError('FAILED_PRECONDITION', 'user name already exists'),
@@ -24,6 +27,12 @@ export const authErrors = {
   rootRoleMissing: serverError('FAILED_PRECONDITION', 'root user does not have root role'),
   invalidManagement: serverError('INVALID_ARGUMENT', 'invalid auth management'),
 } as const;
+
+/** Whether access control is on, and the table's version. Any caller may know these, so no user is read. */
+export function readAuthState(context: EtcdContext, call: EtcdCall): Promise<Pick<AuthTable, 'version' | 'isEnabled'>> {
+  const query = { kind: 'listAccess', section: 'users', after: lastPossibleName, user: undefined } as const;
+  return context.backend.query(query, { ...context.backendCallOptions(call), principal: gatewayPrincipal });
+}
 
 /** All users and roles of one version, each in order of name. With access control on, only root may read them. */
 export async function readAuthTable(context: EtcdContext, call: EtcdCall): Promise<AuthTable> {

@@ -3,7 +3,7 @@
 
 import { asBuffer } from '../../../base/bytes.js';
 import type { KeyRecord, KeySpan } from '../../../kv/commands.js';
-import type { Header } from '../context.js';
+import type { EtcdContext, Header } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { Message, MessageInit } from '../proto/schema.js';
@@ -35,6 +35,11 @@ const unsortedRecordsMax = 10_000;
 export function checkRange({ key, sort_order, sort_target }: RangeRequest): void {
   if (key === '') throw etcdErrors.emptyKey;
   if (typeof sort_order === 'number' || typeof sort_target === 'number') throw etcdErrors.invalidSortOption;
+}
+
+/** A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell which. */
+export function isLocalRead(context: EtcdContext, request: RangeRequest): boolean {
+  return request.serializable && request.revision <= context.cluster().revision;
 }
 
 /** `latest` is the view of the present. A request that names a revision reads that revision instead. */
@@ -133,11 +138,11 @@ function createComparator({ sort_target, sort_order }: RangeRequest): (a: KeyRec
   return (a, b) => sign * (a[field] - b[field]);
 }
 
-function effectiveLimit({ limit }: RangeRequest): number {
+export function effectiveLimit({ limit }: RangeRequest): number {
   return limit > 0 ? limit : Infinity;
 }
 
-function hasFilters(request: RangeRequest): boolean {
+export function hasFilters(request: RangeRequest): boolean {
   const { min_mod_revision, max_mod_revision, min_create_revision, max_create_revision } = request;
   return (min_mod_revision || max_mod_revision || min_create_revision || max_create_revision) !== 0;
 }

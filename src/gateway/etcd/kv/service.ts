@@ -1,4 +1,4 @@
-// etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
+// etcd's KV service: Range, RangeStream, Put, DeleteRange, Txn and Compact.
 
 import { checkMayRead } from '../auth/caller.js';
 import type { EtcdContext } from '../context.js';
@@ -10,6 +10,7 @@ import {
   checkRange,
   bufferedResultBytesMax,
   buildChunkedResponse,
+  isLocalRead,
   passesFilters,
   buildRangeResponse,
   readRange,
@@ -17,6 +18,7 @@ import {
   type RangeRequest,
   type RangeResponse,
 } from './range.js';
+import { streamRange } from './range-stream.js';
 import { runTxn } from './txn.js';
 import { readLatest, ReadView } from './view.js';
 import {
@@ -39,6 +41,7 @@ export class KvService {
   get handlers(): Handlers {
     return {
       'KV.Range': (request, call) => this.range(request, call),
+      'KV.RangeStream': (request, call, out) => streamRange(this.context, request, call, out),
       'KV.Put': (request, call) => this.put(request, call),
       'KV.DeleteRange': (request, call) => this.deleteRange(request, call),
       'KV.Txn': (request, call) => this.txn(request, call),
@@ -52,10 +55,7 @@ export class KvService {
     const span = parseSpan(request.key, request.range_end);
     const isGet = span !== undefined && isOneKey(span) && !request.keys_only && !request.count_only;
     if (isGet && request.revision <= 0) return this.get(span.start, request, call);
-    // A revision beyond this node's may be in the future, or the node may lag. Only a ReadIndex can tell
-    // which.
-    const isLocal = request.serializable && request.revision <= context.cluster().revision;
-    return readLatest(context, call, isLocal, async (latest) => {
+    return readLatest(context, call, isLocalRead(context, request), async (latest) => {
       const view = selectReadView(request, latest);
       const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity);
       // Kubernetes watches from this revision, so it must be the one that was read.

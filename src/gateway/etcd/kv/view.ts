@@ -110,7 +110,8 @@ export class ReadView {
     return (await this.withCompactionCheck(counting)).count;
   }
 
-  private async readPage(
+  /** Reads one page at the segment's revision, without regard to the writes of a transaction. */
+  async readPage(
     segment: SpanAtRevision,
     { reverse, keysOnly, limit }: ScanOptions,
   ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {

@@ -23,6 +23,7 @@ function defineMethod<Kind extends MethodKind, Stem extends string>(
 
 export const methods = {
   'KV.Range': defineMethod('unary', 'Range', 'kv/range'),
+  'KV.RangeStream': { ...defineMethod('serverStream', 'RangeStream'), request: 'RangeRequest' },
   'KV.Put': defineMethod('unary', 'Put', 'kv/put'),
   'KV.DeleteRange': defineMethod('unary', 'DeleteRange', 'kv/deleterange'),
   'KV.Txn': defineMethod('unary', 'Txn', 'kv/txn'),
