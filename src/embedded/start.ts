@@ -51,6 +51,10 @@ export async function startWithAdapters(
     if (dev !== undefined) adapters.push(dev.mount(gateway, parts.listeners.network));
     if (given.recoverAccess === true) adapters.push(startAccessRecovery(gateway, parts));
     return {
+      beginDrain: () => {
+        for (const adapter of adapters) adapter.beginDrain?.();
+        gateway.endWatches();
+      },
       stop: async () => {
         // Stop in steps, so that the node's last responses reach the gateway's in-process clients first, and
         // the adapters can then send them on.

@@ -9,6 +9,8 @@ import { lazyImport } from './lazy-import.js';
 const importPages = lazyImport(() => import('./console/pages.js'));
 
 export interface MountedAdapter {
+  /** Called when a graceful stop begins. The backend then ends all watches, and serves everything else. */
+  beginDrain?(): void;
   /** Called after the node has stopped and the backend has failed its pending calls, before the port closes. */
   stop(): void | Promise<void>;
 }

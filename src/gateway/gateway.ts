@@ -198,6 +198,11 @@ export class Gateway implements Backend {
     return this.trackWait(new Promise((resolve) => this.context.node.checkReadiness(resolve)));
   }
 
+  /** Ends all watches, and every later one, with `UNAVAILABLE`. Each request that can wait without end waits on one. */
+  endWatches(): void {
+    this.watchRunner.endAll();
+  }
+
   /** Fails all pending calls and ends all watches with `UNAVAILABLE`. Call it once the node has stopped. */
   close(): void {
     this.queryRunner.close();

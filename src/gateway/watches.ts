@@ -88,6 +88,7 @@ class LocalWatch implements WatchHandle {
   close(): void {
     if (this.isEnded) return;
     this.isEnded = true;
+    this.owner.openWatches.delete(this);
     if (this.stream === undefined) return;
     const { caller, requestId } = this.stream;
     caller.streamHandlers.delete(requestId);
@@ -109,6 +110,7 @@ class LocalWatch implements WatchHandle {
     if (this.isEnded) return [];
     if (frame.kind === 'streamEnd') {
       this.isEnded = true;
+      this.owner.openWatches.delete(this);
       this.listener.onEnd(errorFromResponse(frame.code === 'OK' ? 'UNAVAILABLE' : frame.code, frame.message, 'none'));
       return [];
     }
@@ -136,6 +138,8 @@ interface OpenWatchRequest {
 
 export class WatchRunner {
   isClosed = false;
+  /** The watches that have not ended. */
+  readonly openWatches = new Set<LocalWatch>();
   private readonly context: GatewayContext;
   private readonly callerPool: PrincipalCallerPool;
   /** The watches whose frames are delivered in the next ticks, and those whose frames wait for `holdTimer`. */
@@ -154,12 +158,24 @@ export class WatchRunner {
     const encodedRequest = this.isClosed ? stoppedError() : tryEncodeWatchRequest(request, creditBytes);
     if (encodedRequest instanceof KvorumError) return this.createRejectedWatch(encodedRequest, reader);
     const watch = new LocalWatch(this.context, this, reader, creditBytes);
+    this.openWatches.add(watch);
     this.openWithRateLimitRetry(
       watch,
       { principal, transport: reader.transport, encodedRequest, creditBytes },
       rateLimitWaitMsMax,
     );
     return watch;
+  }
+
+  /** Ends every watch after the events that are queued for it, and rejects later watches. */
+  endAll(): void {
+    this.isClosed = true;
+    this.deliver();
+    const error = stoppedError();
+    for (const watch of this.openWatches) {
+      watch.close();
+      watch.listener.onEnd(error);
+    }
   }
 
   private openWithRateLimitRetry(watch: LocalWatch, opening: OpenWatchRequest, waitMs: number): void {

@@ -133,6 +133,7 @@ export class ServerNode {
   /** The replica whose store a scrub has found corrupt. */
   private nonServingReplica: Replica | undefined;
   private phase: Phase = 'started';
+  private isDraining = false;
   private isFlushScheduled = false;
   private readonly stopCallbacks: (() => void)[] = [];
 
@@ -208,6 +209,11 @@ export class ServerNode {
     return findOpenStore(this.lifecycle.state)?.stateMachine;
   }
 
+  /** Whether the node is still opening its data directory. */
+  get isOpening(): boolean {
+    return this.phase === 'started' && this.lifecycle.state.kind === 'opening';
+  }
+
   /** Whether the node is empty, and waits to become a member. */
   get isBootstrapping(): boolean {
     return this.lifecycle.state.kind === 'forming';
@@ -249,7 +255,7 @@ export class ServerNode {
    */
   checkReadiness(verdict: ReadinessCallback): void {
     const { replica } = this;
-    if (this.phase !== 'started') verdict('the node is stopping');
+    if (this.phase !== 'started' || this.isDraining) verdict('the node is stopping');
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
     else if (this.hasStoppedServing) verdict(corruptStoreMessage);
     else replica.readiness.check(verdict);
@@ -383,6 +389,11 @@ export class ServerNode {
     this.env.timers.defer(() => {
       if (this.phase === 'started') this.lifecycle.open(() => this.dialer.updateDialedPeers());
     });
+  }
+
+  /** Fails the readiness checks from now on, because `stop` will follow. The node serves requests until then. */
+  beginDrain(): void {
+    this.isDraining = true;
   }
 
   /**

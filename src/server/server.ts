@@ -143,7 +143,10 @@ export interface RunningServer {
    * the other members'), `CORRUPT` or `DISK`.
    */
   readonly stopped: Promise<Error | undefined>;
-  /** Transfers leadership, flushes the applied state and closes the node. Idempotent. */
+  /**
+   * Waits up to 4 s for the HTTP and etcd requests in flight, then transfers leadership, flushes the applied state and
+   * closes the node. Idempotent.
+   */
   stop(): Promise<void>;
   /** The node's current local status. */
   status(): NodeStatus;
@@ -169,7 +172,12 @@ export interface NodeParts {
 }
 
 /** Adds services to a node. They are stopped after the node, and before its listeners close. */
-export type MountServices = (parts: NodeParts) => Stoppable;
+export type MountServices = (parts: NodeParts) => MountedServices;
+
+interface MountedServices extends Stoppable {
+  /** Called at the start of a graceful stop, while the node still serves. Ends the requests that have no end of their own. */
+  beginDrain?(): void;
+}
 
 interface Stoppable {
   stop(): void | Promise<void>;
@@ -343,12 +351,13 @@ async function startInDirectory(
   for (const each of [node, otherClusters, scrubber, backups]) each?.start();
   jwtVerifier?.start(env.timers);
   const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
+  let stopping: Promise<void> | undefined;
   report({ kind: 'nodeStarted', address, listen: listenAddress, dataDirectory });
   return {
     address,
     listen: listenAddress,
     stopped,
-    stop: () => stopNode(node, backups, stopped),
+    stop: () => (stopping ??= stopNode(node, listeners, mounted, backups, stopped)),
     ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.reloadAndReport();
@@ -424,9 +433,18 @@ function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snaps
   };
 }
 
-async function stopNode(node: ServerNode, backups: Stoppable | undefined, stopped: Promise<unknown>): Promise<void> {
+async function stopNode(
+  node: ServerNode,
+  { network }: Listeners,
+  mounted: MountedServices,
+  backups: Stoppable | undefined,
+  stopped: Promise<unknown>,
+): Promise<void> {
   // A scheduled backup is aborted first. Otherwise the stopping node would fail it, which raises an alert.
   const backupEnded = backups?.stop();
+  // The node stays a full member meanwhile, because the APIs need it for the results of their requests.
+  node.beginDrain();
+  await network.drain(() => mounted.beginDrain?.());
   node.stop(() => undefined);
   await Promise.all([backupEnded, stopped]);
 }

@@ -59,8 +59,13 @@ export class ApiConnection implements ApiCaller, BufferHolder {
     return this.socket.destroyed ? undefined : this.exchange?.sendQueue?.sharedBuffers;
   }
 
+  /** Whether it has a request in progress, or a response that is not completely written. */
+  get isBusy(): boolean {
+    return this.exchange !== undefined || this.socket.writableLength > 0;
+  }
+
   private get usage(): ConnectionSlotUsage {
-    const isBusy = this.exchange !== undefined || this.socket.writableLength > 0;
+    const { isBusy } = this;
     const isIdle = performance.now() - this.idleSinceMs >= this.options.limits.apiEvictableAfterMs;
     return { client: this.lastClientKind?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };
   }
@@ -82,6 +87,7 @@ export class ApiMounts {
   private readonly options: ApiMountsOptions;
   private readonly mounts: { readonly prefix: string; readonly handler: ApiHandler }[] = [];
   private readonly openConnections = new Map<Socket, ApiConnection>();
+  private isDraining = false;
 
   constructor(options: ApiMountsOptions) {
     this.options = options;
@@ -114,7 +120,9 @@ export class ApiMounts {
     const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
     connection.exchange = exchange;
     try {
-      const streaming = exchange.send(await handler(exchange));
+      const result = await handler(exchange);
+      if (this.isDraining) response.shouldKeepAlive = false;
+      const streaming = exchange.send(result);
       if (streaming !== undefined) await streaming;
     } catch (error) {
       // No status is sent, because any status would claim an outcome that is not known here.
@@ -124,6 +132,11 @@ export class ApiMounts {
     }
     if (connection.exchange === exchange) connection.exchange = undefined;
     connection.idleSinceMs = performance.now();
+  }
+
+  /** From now on, every response closes its connection. */
+  closeAfterResponses(): void {
+    this.isDraining = true;
   }
 
   /** Asks all running requests to end, because the listener is closing. */

@@ -32,5 +32,7 @@ export type TransportEvent =
   | { readonly kind: 'certificateRefused'; readonly address: string; readonly reason: string }
   /** Connections were closed because their certificates are no longer trusted. */
   | { readonly kind: 'trustLost'; readonly closed: number }
+  /** A graceful stop went on although connections still had requests or unsent responses. */
+  | { readonly kind: 'drainTimedOut'; readonly connections: number; readonly timeoutMs: number }
   | { readonly kind: 'httpServerFailed'; readonly error: string }
   | { readonly kind: 'httpRequestFailed'; readonly path: string; readonly error: string };

@@ -35,6 +35,8 @@ export interface TransportLimits {
   readonly stableAfterMs: number;
   /** How long to wait for the closing handshake before destroying the socket. */
   readonly closeTimeoutMs: number;
+  /** How long a graceful stop waits for the requests of the HTTP and etcd APIs. */
+  readonly drainTimeoutMs: number;
   /** How long `stop` waits for closing handshakes. */
   readonly stopTimeoutMs: number;
   /** How long a plain HTTP request may take to arrive, and how long its response may stall. */
@@ -76,6 +78,7 @@ export const defaultTransportLimits: TransportLimits = {
   redialMsMax: 1_000,
   stableAfterMs: 1_000,
   closeTimeoutMs: 5_000,
+  drainTimeoutMs: 4_000,
   stopTimeoutMs: 500,
   httpTimeoutMs: 5_000,
   handshakesMax: 32,

@@ -14,6 +14,7 @@ import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, formatLoopbackPorts } from '../wire/masking.js';
 import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
+import { ConnectionDrain } from './drain.js';
 import { HttpDispatcher, requestPath, rejectConnection, type HttpRoutes } from './http.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
@@ -60,6 +61,7 @@ export class Listener {
   private readonly secureServer: SecureServer | undefined;
   private readonly webSocketServer: WebSocketServer;
   private readonly admission: Admission<Socket>;
+  private readonly connectionDrain: ConnectionDrain;
 
   constructor(options: ListenerOptions) {
     this.options = options;
@@ -98,6 +100,7 @@ export class Listener {
     this.server = this.secureServer?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
     this.apiMounts = new ApiMounts({ limits, report, isSecure: authenticator !== undefined, getIdentity, admit });
+    this.connectionDrain = new ConnectionDrain(this.apiMounts, this.protocolSwitch);
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.
     const upgradeOptions: WebSocketServerOptions & { closeTimeout: number } = {
@@ -123,7 +126,9 @@ export class Listener {
     this.server.removeAllListeners('request').removeAllListeners('checkContinue');
     const http = new HttpDispatcher({ routes: routes(), report, bodyBytesMax, timeoutMs, apiMounts: this.apiMounts });
     const take = (request: IncomingMessage, response: ServerResponse): void => {
-      this.admission.markActive(this.getTcpSocket(request.socket));
+      const socket = this.getTcpSocket(request.socket);
+      this.admission.markActive(socket);
+      this.connectionDrain.onRequestOrClose(socket);
       http.dispatch(request, response);
     };
     // A caller that sends `Expect: 100-continue` is asked for its body only when the body is read.
@@ -169,6 +174,14 @@ export class Listener {
     return this.admission.unauthenticatedCount;
   }
 
+  /** Stops accepting, and resolves when the APIs' requests have ended or `drainTimeoutMs` has passed. See drain.ts. */
+  async drain(onClosed: () => void): Promise<void> {
+    const { drainTimeoutMs: timeoutMs } = this.options.limits;
+    const connections = await this.connectionDrain.run([this.server, ...this.extraServers], timeoutMs, onClosed);
+    if (connections > 0) this.options.report({ kind: 'drainTimedOut', connections, timeoutMs });
+    else this.server.closeIdleConnections();
+  }
+
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   async close(): Promise<void> {
     this.apiMounts.abortAll();
@@ -208,6 +221,7 @@ export class Listener {
 
   private upgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
     duplex.on('error', () => duplex.destroy());
+    this.connectionDrain.onRequestOrClose(this.getTcpSocket(duplex as Socket));
     // Browsers always send an Origin header. Without this check, any web page could write to a node on the
     // developer's machine.
     if (request.headers.origin !== undefined)
@@ -234,7 +248,11 @@ export class Listener {
   }
 
   private accept(socket: Socket): void {
-    socket.once('close', () => this.admission.remove(socket));
+    this.connectionDrain.onAccepted(socket);
+    socket.once('close', () => {
+      this.admission.remove(socket);
+      this.connectionDrain.onRequestOrClose(socket);
+    });
     this.admission.accept(socket, toOrigin(socket.remoteAddress))?.destroy();
   }
 }

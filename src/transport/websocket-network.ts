@@ -135,6 +135,11 @@ export class WebSocketNetwork implements Network {
     return this.listener.listen();
   }
 
+  /** Stops accepting, calls `onClosed`, and waits a limited time for the requests of the APIs. Links stay open. */
+  drain(onClosed: () => void): Promise<void> {
+    return this.listener.drain(onClosed);
+  }
+
   /**
    * Closes all links and the listener, and resolves when they are closed. The handler is not called
    * afterwards.

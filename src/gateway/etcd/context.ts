@@ -44,6 +44,9 @@ export class EtcdContext {
    * write can be acknowledged before this node has applied it.
    */
   reportedRevision: Revision = 0;
+  /** Set when a graceful stop begins. Calls are still served, except those that wait without end. */
+  isDraining = false;
+  private readonly drainCallbacks = new Set<() => void>();
   private term = 0;
   private totalReservedBytes = 0;
   private etcdIds: { readonly cluster: bigint; readonly member: bigint } | undefined;
@@ -121,6 +124,19 @@ export class EtcdContext {
   /** Called when a unary call's handler has finished, and its transport takes over the response. */
   releaseBytes(call: EtcdCall): void {
     this.totalReservedBytes -= call.reservedMemoryBytes;
+  }
+
+  beginDrain(): void {
+    this.isDraining = true;
+    for (const callback of this.drainCallbacks) callback();
+    this.drainCallbacks.clear();
+  }
+
+  /** Calls back when a graceful stop begins, or at once if it has begun. Returns a function that cancels this. */
+  onDrain(callback: () => void): () => void {
+    if (this.isDraining) callback();
+    else this.drainCallbacks.add(callback);
+    return () => void this.drainCallbacks.delete(callback);
   }
 
   nowMs(): Millis {

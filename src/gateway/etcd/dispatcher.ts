@@ -24,6 +24,8 @@ export interface EtcdDispatcherOptions {
 type AnyHandler = (input: unknown, call: EtcdCall, out?: unknown) => unknown;
 
 const leaderPollMs = 10;
+/** A graceful stop ends these at once. LeaseKeepAlive ends itself, after its pending responses. */
+const endlessMethods: ReadonlySet<MethodName> = new Set(['Watch.Watch', 'Election.Observe', 'Health.Watch']);
 
 export class EtcdDispatcher implements EtcdServer {
   private readonly options: EtcdDispatcherOptions;
@@ -63,6 +65,9 @@ export class EtcdDispatcher implements EtcdServer {
     const stopped = new Promise<never>((_resolve, reject) => this.streamAborters.add((fail = reject)));
     const slots = call.connectionSlots ?? new ConnectionSlots();
     let releaseToken: (() => void) | undefined;
+    const ignoreDrain = endlessMethods.has(name)
+      ? this.options.context.onDrain(() => fail(etcdErrors.stopped))
+      : undefined;
     try {
       const handler = this.findHandler(name);
       await Promise.race([this.admit(name, call, slots), stopped]);
@@ -74,9 +79,15 @@ export class EtcdDispatcher implements EtcdServer {
       throw await this.explainFailure(name, call, error);
     } finally {
       releaseToken?.();
+      ignoreDrain?.();
       this.streamAborters.delete(fail);
       if (call.connectionSlots === undefined) slots.close();
     }
+  }
+
+  /** Ends the streams that have no end of their own. Other calls are still served, also new ones. */
+  beginDrain(): void {
+    this.options.context.beginDrain();
   }
 
   /** Ends all streams and rejects further calls, so that clients move to another node. */

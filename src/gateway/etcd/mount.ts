@@ -12,29 +12,52 @@ import type { JsonGateway } from './json/gateway.js';
 interface EtcdServers {
   readonly grpc: GrpcServer;
   readonly json: JsonGateway;
+  beginDrain(): void;
   stop(): Promise<void>;
 }
 
 const jsonPrefixes = ['/v3', '/v3beta', '/v3alpha', '/version'];
+const openingPollMs = 20;
 
-export function mountEtcdApi(backend: Backend, parts: NodeParts): { stop(): Promise<void> } {
+export function mountEtcdApi(backend: Backend, parts: NodeParts): { beginDrain(): void; stop(): Promise<void> } {
   const { network } = parts.listeners;
   let loading: Promise<EtcdServers> | undefined;
-  const loadOnce = lazyImport(() => loadEtcdServers(backend, parts));
+  let servers: EtcdServers | undefined;
+  let opening: Promise<void> | undefined;
+  let isDraining = false;
+  const loadOnce = lazyImport(async () => {
+    servers = await loadEtcdServers(backend, parts);
+    if (isDraining) servers.beginDrain();
+    return servers;
+  });
   const loaded = (): Promise<EtcdServers> => (loading = loadOnce());
   if (parts.options.cluster.etcd?.enabled !== false) {
     for (const prefix of jsonPrefixes) network.mount(prefix, async (request) => (await loaded()).json.handle(request));
     network.serveHttp2((connection) => {
-      loaded()
-        .then(({ grpc }) => grpc.accept(connection))
+      Promise.all([loaded(), (opening ??= waitUntilOpened(parts))])
+        .then(([{ grpc }]) => grpc.accept(connection))
         .catch((error: unknown) => {
           parts.report({ kind: 'httpRequestFailed', path: 'gRPC', error: String(error) });
           connection.drop();
         });
     });
   }
-  // A failure to load has been reported with the request that caused it.
-  return { stop: async () => (await loading?.catch(() => undefined))?.stop() };
+  return {
+    beginDrain: () => {
+      isDraining = true;
+      servers?.beginDrain();
+    },
+    // A failure to load has been reported with the request that caused it.
+    stop: async () => (await loading?.catch(() => undefined))?.stop(),
+  };
+}
+
+/**
+ * gRPC clients send calls to a node as soon as it completes the HTTP/2 handshake. While a restarted node opens a large
+ * store those calls would time out, so the handshake waits, and the clients keep using the other nodes.
+ */
+async function waitUntilOpened({ node, env }: NodeParts): Promise<void> {
+  while (node.isOpening) await new Promise<void>((resolve) => env.timers.set(openingPollMs, resolve));
 }
 
 async function loadEtcdServers(backend: Backend, { options, report }: NodeParts): Promise<EtcdServers> {
@@ -60,11 +83,15 @@ async function loadEtcdServers(backend: Backend, { options, report }: NodeParts)
     clock: backend.env.clock,
     classifyClient: (principal) => backend.classifyClient(principal),
   });
+  const beginDrain = (): void => {
+    grpc.close();
+    server.beginDrain();
+  };
   const stop = async (): Promise<void> => {
     server.close();
     // The streams write their status before the connections begin to close.
     await new Promise((resolve) => setImmediate(resolve));
     grpc.close();
   };
-  return { grpc, json: new JsonGateway(server, backend), stop };
+  return { grpc, json: new JsonGateway(server, backend), beginDrain, stop };
 }

@@ -10,15 +10,17 @@ export interface RequestSource {
 export interface ReceivedRequests<Request> extends AsyncIterable<Request> {
   /** Numbers the batch of the current request. All requests of a batch had arrived before the first was read. */
   readonly batchNumber: number;
+  /** Whether the client has sent its last request. */
+  readonly isEnded: boolean;
 }
 
 export class RequestQueue<Request> implements ReceivedRequests<Request> {
   batchNumber = 0;
+  isEnded = false;
   private readonly source: RequestSource | undefined;
   private queuedRequests: Request[] = [];
   private queuedBytes = 0;
   private dequeuedBytes = 0;
-  private isEnded = false;
   private isDiscarded = false;
   private wakeReader: (() => void) | undefined;
 

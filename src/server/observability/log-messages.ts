@@ -491,6 +491,11 @@ const logMessages = {
     isUnauthenticated: true,
   },
   httpServerFailed: { level: 'error', text: () => 'HTTP server failed' },
+  drainTimedOut: {
+    level: 'warn',
+    text: ({ connections, timeoutMs }) =>
+      `stopping although ${connections} HTTP or gRPC connections are still busy after ${timeoutMs} ms; their calls will fail`,
+  },
   httpRequestFailed: { level: 'error', text: () => 'HTTP request failed', isUnauthenticated: true },
   // Snapshots.
   snapshotSendBegun: {

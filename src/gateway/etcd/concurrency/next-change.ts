@@ -46,7 +46,10 @@ export function waitForNextChange(
         }
         watch.returnCredit(bytes);
       },
-      onEnd: (error) => finish(() => (error.code === 'COMPACTED' ? resolve(undefined) : reject(error))),
+      onEnd: (error) => {
+        const failure = context.isDraining ? etcdErrors.stopped : error;
+        finish(() => (error.code === 'COMPACTED' ? resolve(undefined) : reject(failure)));
+      },
     });
     call.signal.addEventListener('abort', cancel);
   });

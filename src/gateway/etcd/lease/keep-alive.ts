@@ -9,6 +9,7 @@ import { principalKey } from '../../context.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
+import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import { isLeaseId } from './ids.js';
 
@@ -40,13 +41,18 @@ export class KeepAliveBatcher {
 
   /** Responds in the order of the requests, and resolves after the response to the last one. */
   serve(
-    requests: AsyncIterable<MethodRequest<'Lease.LeaseKeepAlive'>>,
+    requests: ReceivedRequests<MethodRequest<'Lease.LeaseKeepAlive'>>,
     call: EtcdCall,
     out: ResponseStream<Response>,
   ): Promise<void> {
     return new Promise((resolve, reject) => {
+      let responded = Promise.resolve();
+      // A stream whose requests have ended, as every JSON stream's have, ends by itself.
+      const endOpenStream = (): void => {
+        if (!requests.isEnded) reject(etcdErrors.stopped);
+      };
+      const ignoreDrain = this.context.onDrain(() => void responded.then(endOpenStream, reject));
       const read = async (): Promise<void> => {
-        let responded = Promise.resolve();
         let pending = 0;
         for await (const { ID } of requests) {
           pending++;
@@ -61,7 +67,7 @@ export class KeepAliveBatcher {
         }
         await responded;
       };
-      read().then(resolve, reject);
+      read().finally(ignoreDrain).then(resolve, reject);
     });
   }
 
