@@ -17,6 +17,7 @@ import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import type { BootstrapRecord } from '../wire/commands/entry-codec.js';
+import type { EtcdEndpoint } from '../wire/peers/frames.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
 import type { UserCountLimiter } from './access/user-limits.js';
@@ -71,6 +72,8 @@ export interface NodeOptions extends ServicesOptions {
   readonly otherClusterWarning?: () => string | undefined;
   /** Called when a replica has started, before it has served anything. */
   readonly onReplicaStarted?: () => void;
+  /** Where this node serves etcd clients, which it announces to its peers. */
+  readonly etcdEndpoint?: EtcdEndpoint | undefined;
   /** The formats that this build supports. */
   readonly formatSupport: FormatSupport;
   readonly version: string;
@@ -380,6 +383,16 @@ export class ServerNode {
     return hasBegun;
   }
 
+  /** What this node has learned from its links to the other members. */
+  get peerLinks(): Pick<Peers, 'roundTripMs' | 'droppedMessageCount'> {
+    return this.peers;
+  }
+
+  /** Where the member has announced that it serves etcd clients. */
+  findEtcdEndpoint(nodeId: NodeId): EtcdEndpoint | undefined {
+    return nodeId === this.options.nodeId ? this.options.etcdEndpoint : this.peers.etcdEndpointOf(nodeId);
+  }
+
   isPeerUp(nodeId: NodeId): boolean {
     return this.peers.isUp(nodeId);
   }
@@ -603,6 +616,7 @@ export class ServerNode {
       timers,
       entropy,
       certificateClusterName: this.options.certificateClusterName,
+      etcdEndpoint: this.options.etcdEndpoint,
       localIdentity: () => this.lifecycle.peerIdentity(),
       checkHello: (hello) => this.lifecycle.checkHello(hello),
       checkPeer: (peer) => this.lifecycle.checkPeer(peer),

@@ -41,6 +41,7 @@ import { EventCounts } from './observability/event-counts.js';
 import { computeAddressState, saveAddressState } from './cluster/address-record.js';
 import { readClusterRecord, type ClusterRecord } from './cluster/cluster-record.js';
 import { ClusterView } from './cluster/cluster-view.js';
+import { findOwnEtcdEndpoint } from './cluster/etcd-addresses.js';
 import { createOtherClusterDetector } from './cluster/node-other-clusters.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
 import { AnonymousLeaseRevoker } from './access/anonymous-leases.js';
@@ -368,14 +369,21 @@ async function startInDirectory(
 }
 
 /** The options of a node that depend only on its configuration and process. */
-function staticNodeOptions({
-  cluster,
-  accessChanges,
-  peerProxies,
-}: ResolvedOptions): Pick<
+function staticNodeOptions(
+  options: ResolvedOptions,
+): Pick<
   NodeOptions,
-  'peerProxies' | 'clusterName' | 'certificateClusterName' | 'initialAccess' | 'formatSupport' | 'version' | 'pid'
+  | 'peerProxies'
+  | 'clusterName'
+  | 'certificateClusterName'
+  | 'initialAccess'
+  | 'formatSupport'
+  | 'version'
+  | 'pid'
+  | 'etcdEndpoint'
 > {
+  const { cluster, accessChanges, peerProxies } = options;
+  const own = requireOwnMember(options);
   return {
     peerProxies,
     clusterName: cluster.name,
@@ -384,6 +392,7 @@ function staticNodeOptions({
     formatSupport: currentFormatSupport,
     version: packageVersion,
     pid: process.pid,
+    etcdEndpoint: findOwnEtcdEndpoint(cluster.etcd, own, resolveListenAddress(options, own.address)),
   };
 }
 

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ensureLocalCertificates } from '../../src/cli/certificates/local.js';
 import { connect } from '../../src/client/index.js';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
+import { JwtIssuer } from '../access/jwt-issuer.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from './processes.js';
@@ -189,11 +190,22 @@ describe('settings', () => {
     await expect(clientOf(server.address).get('a').exec()).rejects.toThrow();
   });
 
+  test('a node without JWT settings says that it accepts no JWTs', async () => {
+    const token = new JwtIssuer('key').issue();
+    const message = expect.stringContaining('this node accepts no JWTs') as unknown;
+    const response = fetch(`http://${node.address}/v1/kv/a`, { headers: { authorization: `Bearer ${token}` } });
+    expect(await reply(response)).toMatchObject([401, { detail: message }]);
+    await expect(connect({ endpoints: [node.address], token })).rejects.toMatchObject({ code: 'DENIED', message });
+  });
+
   test.each([
     [{ listen: '2379' }, 'etcd.listen must be host:port or :port'],
     [{ listen: '0.0.0.0:2379' }, '0.0.0.0:2379 can be reached from other machines'],
     [{ txnOpsMax: 0 }, 'etcd.txnOpsMax must be a whole number from 1 to 4,000'],
-    [{ progress: 1 }, 'the fields are enabled, listen, txnOpsMax, progressMs'],
+    [{ progress: 1 }, 'the fields are enabled, listen, advertise, metrics, txnOpsMax, progressMs'],
+    [{ advertise: '2379' }, 'etcd.advertise must be host:port or :port'],
+    [{ advertise: '0.0.0.0:2379' }, 'etcd.advertise must be an address that clients can dial'],
+    [{ advertise: { n1: 'bücher:2379' } }, 'etcd.advertise.n1 must be at most 255 ASCII characters'],
   ])('%j is rejected', async (etcd, message) => {
     await expect(startOne({ etcd })).rejects.toThrow(message);
   });

@@ -31,7 +31,7 @@ function setDrainTimeout(timeoutMs: number): void {
 /** Returns a function for each member that starts it, and resolves when it is ready. */
 async function planCluster(count: number): Promise<(() => Promise<RunningServer>)[]> {
   const members = (await freePorts(count)).map((port, at) => ({ id: `n${at + 1}`, address: `127.0.0.1:${port}` }));
-  const cluster = parseClusterConfig({ members }, 'test');
+  const cluster = parseClusterConfig({ members, wal: { segmentBytes: 1_048_576 } }, 'test');
   return members.map(({ id: nodeId, address }) => {
     const dataDirectory = temporaryDirectory();
     return async () => {
@@ -125,7 +125,7 @@ test('a rolling restart fails no write of gRPC, JSON or HTTP, and applies each o
     await servers[at]!.stop();
     // Clients must not be drawn to the node while it opens its store, however long that takes.
     vi.spyOn(LevelStoreManager.prototype, 'open').mockImplementationOnce(function (this: LevelStoreManager, ...args) {
-      void untilAllWrite(at === leaderAt ? 50 : 0).then(() => open.apply(this, args));
+      void untilAllWrite(at === leaderAt ? 25 : 0).then(() => open.apply(this, args));
     });
     servers[at] = await starters[at]!();
   };

@@ -250,6 +250,11 @@ export const peerFrameOf = {
   }),
   ping: fc.record({ kind: fc.constant('ping' as const), pingId: uint, isResponse: fc.boolean() }),
   storeProbe: fc.record({ kind: fc.constant('storeProbe' as const), index: uint, isResponse: fc.boolean() }),
+  etcdEndpoint: fc.record({
+    kind: fc.constant('etcdEndpoint' as const),
+    isEnabled: fc.boolean(),
+    address: fc.constantFrom(undefined, ':2379', 'etcd-1.example:2379'),
+  }),
   spaceReport: fc.record({
     kind: fc.constant('spaceReport' as const),
     neededBytes: uint,

@@ -81,10 +81,14 @@ function isNonVoter(role: MemberRole | undefined): boolean {
 function listMembers(context: EtcdContext): MessageInit<'Member'>[] {
   const scheme = context.settings.isSecure ? 'https' : 'http';
   const roles = new Map(context.backend.status().health?.members.map(({ nodeId, role }) => [nodeId, role]));
-  return context.members().map(({ nodeId, address }) => {
+  return context.members().map((member) => {
+    const { nodeId, address } = member;
+    const { findClientAddress = () => address } = context.settings;
     // Clients such as Patroni replace their endpoints with these URLs.
-    const urls = [`${scheme}://${address}`];
+    const clientAddress = findClientAddress(member);
+    const clientURLs = clientAddress === undefined ? [] : [`${scheme}://${clientAddress}`];
+    const peerURLs = [`${scheme}://${address}`];
     const ID = context.etcdMemberId(nodeId);
-    return { ID, name: nodeId, peerURLs: urls, clientURLs: urls, isLearner: isNonVoter(roles.get(nodeId)) };
+    return { ID, name: nodeId, peerURLs, clientURLs, isLearner: isNonVoter(roles.get(nodeId)) };
   });
 }

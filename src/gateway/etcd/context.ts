@@ -1,11 +1,12 @@
 // What all etcd services of one node share: the backend, the settings, response headers and call deadlines.
 
-import { createHash } from 'node:crypto';
 import type { Millis } from '../../base/env.js';
 import type { Revision } from '../../kv/commands.js';
+import type { Member } from '../../wire/clients/responses.js';
 import type { Backend, BackendCallOptions, ClusterInfo } from '../backend.js';
 import { gatewayPrincipal } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
+import { hashToId, toEtcdMemberId } from './ids.js';
 import type { MessageInit } from './proto/schema.js';
 import type { EtcdCall } from './service.js';
 
@@ -20,6 +21,8 @@ export interface EtcdSettings {
   readonly bufferedBytesMax: number;
   /** Whether the node's address speaks TLS. */
   readonly isSecure: boolean;
+  /** A member's address for etcd clients; `undefined` if it has none. Default: the member's own address. */
+  readonly findClientAddress?: (member: Member) => string | undefined;
 }
 
 export type Header = MessageInit<'ResponseHeader'>;
@@ -71,7 +74,7 @@ export class EtcdContext {
 
   /** etcd's id of a member. */
   etcdMemberId(nodeId: string): bigint {
-    return hashToId(`${this.cluster().clusterId}/${nodeId}`);
+    return toEtcdMemberId(this.cluster().clusterId, nodeId);
   }
 
   /** A response header. Default: at this node's applied revision. Never throws once a call has been admitted. */
@@ -146,9 +149,4 @@ export class EtcdContext {
   sleep(delayMs: Millis): Promise<void> {
     return new Promise((resolve) => this.backend.env.timers.set(delayMs, resolve));
   }
-}
-
-/** 64 bits that identify `name`. Never 0, which etcd's clients read as "none". */
-function hashToId(name: string): bigint {
-  return createHash('sha256').update(name).digest().readBigUInt64BE() || 1n;
 }

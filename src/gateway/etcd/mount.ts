@@ -1,12 +1,16 @@
 // Mounts the etcd API on a node's port. The API's code is loaded with the first request for it, so that a node
 // without etcd clients starts no slower.
 
+import { resolveEtcdAddress } from '../../server/cluster/etcd-addresses.js';
 import { etcdDefaults } from '../../server/config/etcd.js';
+import { EtcdMetrics } from '../../server/observability/etcd-metrics.js';
 import type { NodeParts } from '../../server/server.js';
+import type { Member } from '../../wire/clients/responses.js';
 import type { Backend } from '../backend.js';
 import { lazyImport } from '../lazy-import.js';
 import type { EtcdSettings } from './context.js';
 import type { GrpcServer } from './grpc/server.js';
+import { toEtcdMemberId } from './ids.js';
 import type { JsonGateway } from './json/gateway.js';
 
 interface EtcdServers {
@@ -21,12 +25,13 @@ const openingPollMs = 20;
 
 export function mountEtcdApi(backend: Backend, parts: NodeParts): { beginDrain(): void; stop(): Promise<void> } {
   const { network } = parts.listeners;
+  const metrics = createEtcdMetrics(parts);
   let loading: Promise<EtcdServers> | undefined;
   let servers: EtcdServers | undefined;
   let opening: Promise<void> | undefined;
   let isDraining = false;
   const loadOnce = lazyImport(async () => {
-    servers = await loadEtcdServers(backend, parts);
+    servers = await loadEtcdServers(backend, parts, metrics);
     if (isDraining) servers.beginDrain();
     return servers;
   });
@@ -47,9 +52,28 @@ export function mountEtcdApi(backend: Backend, parts: NodeParts): { beginDrain()
       isDraining = true;
       servers?.beginDrain();
     },
-    // A failure to load has been reported with the request that caused it.
-    stop: async () => (await loading?.catch(() => undefined))?.stop(),
+    stop: async () => {
+      metrics?.stop();
+      // A failure to load has been reported with the request that caused it.
+      await (await loading?.catch(() => undefined))?.stop();
+    },
   };
+}
+
+function createEtcdMetrics({ node, env, metrics, options }: NodeParts): EtcdMetrics | undefined {
+  if (options.cluster.etcd?.metrics !== true) return undefined;
+  return new EtcdMetrics(
+    metrics,
+    env.timers,
+    (nodeId) => node.bootstrap && toEtcdMemberId(node.bootstrap.clusterId, nodeId).toString(16),
+  );
+}
+
+function findClientAddress(backend: Backend, { node, options }: NodeParts, member: Member): string | undefined {
+  const ownId = backend.cluster()?.nodeId;
+  const own = backend.members().find(({ nodeId }) => nodeId === ownId) ?? member;
+  const findEndpoint = node.findEtcdEndpoint.bind(node);
+  return resolveEtcdAddress({ config: options.cluster.etcd, own, findEndpoint }, member);
 }
 
 /**
@@ -60,11 +84,17 @@ async function waitUntilOpened({ node, env }: NodeParts): Promise<void> {
   while (node.isOpening) await new Promise<void>((resolve) => env.timers.set(openingPollMs, resolve));
 }
 
-async function loadEtcdServers(backend: Backend, { options, report }: NodeParts): Promise<EtcdServers> {
-  const [{ createEtcdServer }, { GrpcServer }, { JsonGateway }] = await Promise.all([
+async function loadEtcdServers(
+  backend: Backend,
+  parts: NodeParts,
+  metrics: EtcdMetrics | undefined,
+): Promise<EtcdServers> {
+  const { options, report } = parts;
+  const [{ createEtcdServer }, { GrpcServer }, { JsonGateway }, { withCallMetrics }] = await Promise.all([
     import('./services.js'),
     import('./grpc/server.js'),
     import('./json/gateway.js'),
+    import('./call-metrics.js'),
   ]);
   const { etcd, node, tls } = options.cluster;
   const { bufferedBytesMax } = node.limits;
@@ -74,12 +104,14 @@ async function loadEtcdServers(backend: Backend, { options, report }: NodeParts)
     electionTimeoutMs: node.raft.electionTimeoutMsMax,
     bufferedBytesMax,
     isSecure: tls !== undefined,
+    findClientAddress: (member) => findClientAddress(backend, parts, member),
   };
   const server = createEtcdServer(backend, settings, (path, error) =>
     report({ kind: 'httpRequestFailed', path, error: String(error) }),
   );
+  const measured = metrics === undefined ? server : withCallMetrics(server, metrics, backend.env.clock);
   const grpc = new GrpcServer({
-    server,
+    server: measured,
     clock: backend.env.clock,
     classifyClient: (principal) => backend.classifyClient(principal),
   });
@@ -93,5 +125,5 @@ async function loadEtcdServers(backend: Backend, { options, report }: NodeParts)
     await new Promise((resolve) => setImmediate(resolve));
     grpc.close();
   };
-  return { grpc, json: new JsonGateway(server, backend), beginDrain, stop };
+  return { grpc, json: new JsonGateway(measured, backend), beginDrain, stop };
 }

@@ -27,6 +27,11 @@ export const missingBearerDenial: Denial = {
   message: 'the Authorization header has a token without the scheme Bearer; send "Authorization: Bearer <token>"',
 };
 
+export const jwtNotConfiguredDenial: Denial = {
+  reason: 'token',
+  message: 'this node accepts no JWTs, because its cluster file has no "jwt" settings; add them, or use a kvorum token',
+};
+
 const shownKeyBytesMax = 100;
 const decoder = new TextDecoder();
 

@@ -9,7 +9,7 @@ import { principalToUserName, type Token } from '../../kv/access/model.js';
 import { anonymousPrincipal, type Principal } from '../api/caller.js';
 import type { Authorizer } from './authorizer.js';
 import { staleAccessTableMessage, type FreshnessGuard } from './freshness-guard.js';
-import { badTokenDenial, missingBearerDenial } from './denials.js';
+import { badTokenDenial, jwtNotConfiguredDenial, missingBearerDenial, type Denial } from './denials.js';
 
 /** Receives the token's principal, or `DENIED`, or `UNAVAILABLE` if the node cannot confirm its table. */
 export type AuthenticateCallback = (result: Principal | KvorumError) => void;
@@ -39,6 +39,12 @@ interface TokenWatchers {
 
 const authenticateRights = { operation: 'authenticate', privilege: 'anyone', keys: [] } as const;
 
+/** A JWT gets here only on a node without JWT settings. */
+function explainBadToken(text: string): Denial {
+  if (text === missingBearerPlaceholder) return missingBearerDenial;
+  return isJwt(text) ? jwtNotConfiguredDenial : badTokenDenial;
+}
+
 export class TokenAuthenticator {
   private readonly options: TokenAuthenticatorOptions;
   /** By token id. */
@@ -59,7 +65,7 @@ export class TokenAuthenticator {
     if (jwtAuthenticator !== undefined && isJwt(text))
       return this.authenticateJwt(jwtAuthenticator, text, address, done);
     const deny = (): void => {
-      const denial = text === missingBearerPlaceholder ? missingBearerDenial : badTokenDenial;
+      const denial = explainBadToken(text);
       authorizer.reportDecision({ principal: anonymousPrincipal, address }, authenticateRights, denial);
       done(new KvorumError('DENIED', denial.message, { details: { reason: denial.reason } }));
     };

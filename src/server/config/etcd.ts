@@ -1,6 +1,7 @@
 // The `etcd` section of the cluster file: whether and where a node serves etcd's v3 API, and its limits.
 
 import { z } from 'zod';
+import { fieldLimits } from '../../wire/limits.js';
 import { findAddressProblem } from './address.js';
 
 /** The settings of the etcd API. */
@@ -12,6 +13,13 @@ export interface EtcdConfig {
    * `:2379`, it is on the host that the node listens on.
    */
   readonly listen?: string | undefined;
+  /**
+   * The host:port that etcd's member list gives for this node, or an object with one for each node's name. Without a
+   * host, as in `:2379`, it is on the host of the member's address. Default: from `listen`, else the member's address.
+   */
+  readonly advertise?: string | Readonly<Record<string, string>> | undefined;
+  /** Whether `/metrics` also has the metrics that etcd's standard alerts read. Default: `false`. */
+  readonly metrics?: boolean | undefined;
   /** The operations in one transaction, counted like etcd's `--max-txn-ops`: 1 to 4,000. Default: 128. */
   readonly txnOpsMax?: number | undefined;
   /**
@@ -28,15 +36,33 @@ function integerSchema(min: number, max: number): z.ZodType<number> {
   return z.number().refine((value) => Number.isInteger(value) && value >= min && value <= max, message);
 }
 
+const addressRuleText = 'must be host:port or :port, with a port of 1 to 65535';
+
+function isAddressOrPort(text: string): boolean {
+  return findAddressProblem(withDefaultHost('localhost:1', text)) === undefined;
+}
+
+/** Members exchange their addresses in a field of printable ASCII. */
+export function canAnnounceAddress(address: string): boolean {
+  return /^[!-~]+$/.test(address) && address.length <= fieldLimits.addressLengthMax;
+}
+
+const advertisedAddressSchema = z
+  .string()
+  .refine(isAddressOrPort, addressRuleText)
+  .refine(canAnnounceAddress, `must be at most ${fieldLimits.addressLengthMax} ASCII characters`)
+  .refine((text) => !isWildcardAddress(text), 'must be an address that clients can dial, not 0.0.0.0 or [::]');
+
 export const etcdSchema = z.strictObject({
   enabled: z.boolean().optional(),
-  listen: z
-    .string()
-    .refine(
-      (text) => findAddressProblem(withListenHost('localhost:1', text)) === undefined,
-      'must be host:port or :port, with a port of 1 to 65535',
+  listen: z.string().refine(isAddressOrPort, addressRuleText).optional(),
+  advertise: z
+    .union(
+      [advertisedAddressSchema, z.record(z.string(), advertisedAddressSchema)],
+      'must be host:port or :port, or an object with such an address for each node',
     )
     .optional(),
+  metrics: z.boolean().optional(),
   txnOpsMax: integerSchema(1, 4_000).optional(),
   progressMs: integerSchema(100, 3_600_000).optional(),
 });
@@ -44,10 +70,15 @@ export const etcdSchema = z.strictObject({
 /** The second address that a node listening on `listen` binds, if there is one. */
 export function etcdListenAddress(config: EtcdConfig | undefined, listen: string): string | undefined {
   if (config?.listen === undefined || config.enabled === false) return undefined;
-  const address = withListenHost(listen, config.listen);
+  const address = withDefaultHost(listen, config.listen);
   return address === listen ? undefined : address;
 }
 
-function withListenHost(listen: string, address: string): string {
-  return address.startsWith(':') ? listen.slice(0, listen.lastIndexOf(':')) + address : address;
+/** Gives an address such as `:2379` the host of `base`. */
+export function withDefaultHost(base: string, address: string): string {
+  return address.startsWith(':') ? base.slice(0, base.lastIndexOf(':')) + address : address;
+}
+
+export function isWildcardAddress(address: string): boolean {
+  return /^(0\.0\.0\.0|\[[0:]+\]):/.test(address);
 }

@@ -55,7 +55,7 @@ interface MetricDeclaration {
 
 type SingleSeries = { read(source: MetricSource): number };
 type LabelledSeries = { readonly labelName: string; read(source: MetricSource): readonly LabelledValue[] };
-type Metric = MetricDeclaration &
+export type Metric = MetricDeclaration &
   (
     | ({ readonly type: 'gauge' } & (SingleSeries | LabelledSeries))
     /**
@@ -743,8 +743,10 @@ export class Metrics {
   readonly contentType: string;
   /** The HTTP API counts its responses here, by status. */
   readonly httpResponseCounts = new Map<number, number>();
+  /** For optional metrics that are registered elsewhere. */
+  readonly registry = new Registry();
+  readonly source: MetricSource;
   private readonly options: MetricsOptions;
-  private readonly registry = new Registry();
   private readonly followerLag = new FollowerLag();
   private timer: TimerHandle;
   private cachedScrape: { readonly atMs: Millis; readonly text: Promise<string> } | undefined;
@@ -756,13 +758,13 @@ export class Metrics {
     // Without this, the series is absent until the first garbage collection.
     const collections = this.registry.getSingleMetric('nodejs_gc_duration_seconds') as Histogram | undefined;
     collections?.zero({ kind: 'minor' });
-    const source = {
+    this.source = {
       ...options,
       lostLogLineCount: () => options.lostLogLineCount(),
       followerLag: this.followerLag,
       httpResponseCounts: this.httpResponseCounts,
     };
-    for (const [name, metric] of Object.entries(metrics)) registerMetric(this.registry, source, name, metric);
+    for (const [name, metric] of Object.entries(metrics)) registerMetric(this.registry, this.source, name, metric);
     this.sampleLastIndex();
   }
 
@@ -787,7 +789,7 @@ export class Metrics {
   }
 }
 
-function registerMetric(registry: Registry, source: MetricSource, name: string, metric: Metric): void {
+export function registerMetric(registry: Registry, source: MetricSource, name: string, metric: Metric): void {
   const { help, type } = metric;
   if (type === 'histogram') {
     const get = (): unknown => ({

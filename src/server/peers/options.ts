@@ -6,6 +6,7 @@ import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
 import type {
   ConditionFrame,
+  EtcdEndpoint,
   PeerBootstrap,
   PeerHello,
   PeerRejection,
@@ -21,6 +22,8 @@ import type { LocalPeerIdentity, AuthenticatedPeer } from './local-identity.js';
 export interface PeersOptions {
   readonly network: Network;
   readonly report: EventReporter<NodeEvent>;
+  /** What this node announces on each new link, if it has an etcd API to announce. */
+  readonly etcdEndpoint?: EtcdEndpoint | undefined;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly entropy: Entropy;

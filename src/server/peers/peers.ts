@@ -23,6 +23,8 @@ import { decodeHandshake, decodePeerFrames, encodePeerFrames, encodePeerMessages
 import {
   proofBytes,
   type ConditionFrame,
+  type EtcdEndpoint,
+  type EtcdEndpointFrame,
   type HandshakeFrame,
   type PeerFrame,
   type PeerHello,
@@ -80,7 +82,8 @@ export const termJumpMax = 1_000_000;
  */
 export const snapshotBacklogBytesMax: number = 4 * 1_048_576;
 
-type QueuedFrame = PeerRaftFrame | StateHashFrame | ConditionFrame | SpaceReport | PingFrame | StoreProbeFrame;
+type QueuedFrame =
+  PeerRaftFrame | StateHashFrame | EtcdEndpointFrame | ConditionFrame | SpaceReport | PingFrame | StoreProbeFrame;
 
 export interface PeerStats {
   readonly outboundLinkCount: number;
@@ -98,6 +101,9 @@ export class Peers implements ForwardingLinks {
   private readonly inboundByPeer = new Map<NodeId, InboundLink>();
   private readonly catchingUpPeers = new Set<NodeId>();
   private readonly outboxes = new Map<NodeId, QueuedFrame[]>();
+  /** Kept while a peer is down, so that etcd's member list stays the same. */
+  private readonly etcdEndpointByPeer = new Map<NodeId, EtcdEndpoint>();
+  private readonly droppedCountByPeer = new Map<NodeId, number>();
   private lastPingId = 0;
 
   constructor(options: PeersOptions) {
@@ -206,7 +212,24 @@ export class Peers implements ForwardingLinks {
 
   /** Queues a message. It is dropped if there is no link, which Raft tolerates. */
   send(message: Message): void {
-    this.enqueueFrame(message.to, { kind: 'raft', message });
+    if (this.isUp(message.to)) this.enqueueFrame(message.to, { kind: 'raft', message });
+    else this.droppedCountByPeer.set(message.to, this.droppedMessageCount(message.to) + 1);
+  }
+
+  /** The Raft messages that were dropped because the peer had no link. */
+  droppedMessageCount(peer: NodeId): number {
+    return this.droppedCountByPeer.get(peer) ?? 0;
+  }
+
+  /** What the peer has last announced; `undefined` if it has not been connected since this node started. */
+  etcdEndpointOf(peer: NodeId): EtcdEndpoint | undefined {
+    return this.etcdEndpointByPeer.get(peer);
+  }
+
+  private announceEtcdEndpoint(peer: NodeId): void {
+    const { etcdEndpoint } = this.options;
+    if (etcdEndpoint !== undefined && this.exchangesConditions(peer))
+      this.enqueueFrame(peer, { kind: 'etcdEndpoint', ...etcdEndpoint });
   }
 
   /** Queues a state hash, like `send`. */
@@ -325,6 +348,8 @@ export class Peers implements ForwardingLinks {
   removePeer(peer: NodeId): void {
     this.closeOutboundLink(peer);
     this.catchingUpPeers.delete(peer);
+    this.etcdEndpointByPeer.delete(peer);
+    this.droppedCountByPeer.delete(peer);
     const inbound = this.inboundByPeer.get(peer);
     if (inbound !== undefined) this.close(inbound.link, 'this node is no longer a member');
   }
@@ -383,6 +408,7 @@ export class Peers implements ForwardingLinks {
         outbound.stage = 'authenticated';
         outbound.formatLevelMax = peer.formatLevelMax;
         outbound.meter.handshakeMs = this.options.clock.nowMs() - outbound.lastHandshakeStepMs;
+        this.announceEtcdEndpoint(outbound.peer);
         this.onAuthenticated(outbound, peer);
         if (this.outboundByLink.get(outbound.link) === outbound) this.options.onPeerUp(outbound.peer);
         return;
@@ -541,6 +567,9 @@ export class Peers implements ForwardingLinks {
     inbound.stage = 'authenticated';
     inbound.handshakeTerm = peer.currentTerm ?? 0;
     this.inboundByPeer.set(peer.nodeId, inbound);
+    // An older release announces nothing, and only its own address is certain to serve etcd clients.
+    if (handshake.dialer.exchangesConditions !== true)
+      this.etcdEndpointByPeer.set(peer.nodeId, { isEnabled: true, address: undefined });
     this.options.network.admit(link);
     this.options.network.send(link, encodePeerFrames([buildProof(own, 'acceptor', handshake)]));
     this.onAuthenticated(inbound, peer);
@@ -628,6 +657,9 @@ export class Peers implements ForwardingLinks {
         return;
       case 'storeProbe':
         this.options.onStoreProbe(peer, frame);
+        return;
+      case 'etcdEndpoint':
+        this.etcdEndpointByPeer.set(peer, frame);
         return;
       case 'spaceReport':
         this.options.onSpaceReport(peer, frame);

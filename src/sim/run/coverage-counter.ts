@@ -70,6 +70,7 @@ export class CoverageCounter {
       }
       case 'relayRequests':
       case 'relayResponses':
+      case 'etcdEndpoint':
       case 'spaceReport':
       case 'ping':
       case 'stateHash':

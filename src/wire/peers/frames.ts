@@ -4,7 +4,19 @@
 import { termMax } from '../../base/term-limit.js';
 import { formatLevels } from '../../kv/format-level.js';
 import type { Message } from '../../raft/messages.js';
-import { arrayField, boolean, bytes, count, hex, message, nodeId, optional, uint, enumField } from '../fields.js';
+import {
+  arrayField,
+  ascii,
+  boolean,
+  bytes,
+  count,
+  hex,
+  message,
+  nodeId,
+  optional,
+  uint,
+  enumField,
+} from '../fields.js';
 import { defineFrame, extendFrame, defineHelloFrame, type FrameValue, type FrameTable } from '../frame.js';
 import { entryLimits, fieldLimits } from '../limits.js';
 import { snapshotFrames, type SnapshotFrame } from '../snapshots/frames.js';
@@ -169,6 +181,18 @@ export type PingFrame = FrameValue<typeof pingFrame>;
 const storeProbeFrame = defineFrame(49, 'storeProbe', { index: count, isResponse: boolean });
 export type StoreProbeFrame = FrameValue<typeof storeProbeFrame>;
 
+/**
+ * Where the sender serves etcd clients (server/cluster/etcd-addresses.ts). It is sent once on each link, and only to a
+ * member whose hello has `exchangesConditions`.
+ */
+const etcdEndpointFrame = defineFrame(53, 'etcdEndpoint', {
+  isEnabled: boolean,
+  /** host:port, or :port on the host of the member's address. `undefined`: the member's address. */
+  address: optional(ascii(fieldLimits.addressLengthMax)),
+});
+export type EtcdEndpointFrame = FrameValue<typeof etcdEndpointFrame>;
+export type EtcdEndpoint = Omit<EtcdEndpointFrame, 'kind'>;
+
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaftFrame {
   readonly kind: 'raft';
@@ -186,6 +210,7 @@ export type PeerFrame =
   | SpaceReport
   | PingFrame
   | StoreProbeFrame
+  | EtcdEndpointFrame
   | SnapshotFrame
   | RelayFrame;
 
@@ -203,6 +228,7 @@ export const peerFrames = {
   spaceReport: spaceReportFrame,
   ping: pingFrame,
   storeProbe: storeProbeFrame,
+  etcdEndpoint: etcdEndpointFrame,
   ...snapshotFrames,
   ...relayFrames,
 } as const satisfies FrameTable<Exclude<PeerFrame, PeerRaftFrame>>;
