@@ -116,7 +116,8 @@ async function loadEtcdServers(
     classifyClient: (principal) => backend.classifyClient(principal),
   });
   const beginDrain = (): void => {
-    grpc.close();
+    // The listener waits for the connections to close.
+    void grpc.drain();
     server.beginDrain();
   };
   const stop = async (): Promise<void> => {
