@@ -17,6 +17,7 @@ const benchmarks = new Map([
   ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['etcd-watches', 'the cost of creating watches, of their events and of a replay, compared with etcd'],
   ['etcd-counts', 'the CPU time of counts and paged listings, compared with etcd'],
+  ['failover', 'the write pause after a leader kill at several round trips, compared with etcd'],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['kit-compare', 'the rates of tasks and sagas, compared with an earlier release'],

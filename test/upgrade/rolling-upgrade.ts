@@ -25,8 +25,9 @@ export interface UpgradeResult {
 }
 
 /** `earlier`: the directory of a built package. The current package must be built too. */
-export async function rollingUpgrade(earlier: string): Promise<UpgradeResult> {
-  const cluster = new MixedCluster(await freePorts(3));
+export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<UpgradeResult> {
+  const ports = await freePorts(3);
+  const cluster = roundTripMs === 0 ? new MixedCluster(ports) : await MixedCluster.atDistance(ports, roundTripMs);
   const { endpoints, ids } = cluster;
   for (const id of ids) cluster.start(id, earlier);
   const oldClient = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
