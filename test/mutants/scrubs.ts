@@ -43,7 +43,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC4',
     'a scrub trusts every record whose block has the right checksum',
-    ['server/scrub/verify.ts', '{ findRecordProblem, throttle }', '{ throttle }'],
+    ['server/scrub/verify.ts', '{ findRecordProblem, throttle:', '{ throttle:'],
     [scrub, 'a corrupt record is found after a compaction gave its block a fresh checksum'],
   ),
   mutant(
