@@ -113,7 +113,7 @@ describe('a lease', () => {
       expect((await kv.get('kept'))?.text()).toBe('');
     }));
 
-  test('lets go of a key that is written without it, and keeps one that is changed in place', () =>
+  test('detaches a key that is written without it, and keeps one that is changed in place', () =>
     withCluster(async (kv) => {
       const lease = await kv.lease({ ttlMs: 5_000 });
       await kv.batch([

@@ -92,35 +92,38 @@ describe('a waiter in a long wait queue', () => {
     await exclusive.lock;
   });
 
-  test.each([1, 2, 3, 4])('never overlaps with a conflicting holder, and gets its turn: seed %i', async (seed) => {
-    await using c = await testCluster({ nodes: 1, seed });
-    const clients = times(5, () => c.client());
-    const isSemaphore = seed % 2 === 0;
-    let state = seed;
-    const draw = (below: number): number => (state = (state * 48_271) % 0x7fff_ffff) % below;
-    let [weight, heaviest, served] = [0, 0, 0];
-    const contend = async (kv: Kvorum): Promise<void> => {
-      await c.advance(draw(60));
-      const shared = !isSemaphore && draw(3) === 0;
-      const own = isSemaphore ? 100 : shared ? 1 : 300;
-      const waitMs = draw(3) === 0 ? draw(100) : undefined;
-      const options = { ttlMs, waitMs, ...(isSemaphore ? { places: 3 } : { shared }) };
-      const work = async (): Promise<void> => {
-        heaviest = Math.max(heaviest, (weight += own));
-        const { revision } = await kv.put(draw(4) === 0 ? `${name}/data` : 'other', '');
-        if (draw(10) === 0) await kv.compact(revision).catch(() => undefined);
-        await c.advance(draw(8) === 0 ? 60 : 2);
-        weight -= own;
-        served++;
+  test.each([1, 2, 3, 4])(
+    'never overlaps with a conflicting holder, and eventually acquires the lock: seed %i',
+    async (seed) => {
+      await using c = await testCluster({ nodes: 1, seed });
+      const clients = times(5, () => c.client());
+      const isSemaphore = seed % 2 === 0;
+      let state = seed;
+      const draw = (below: number): number => (state = (state * 48_271) % 0x7fff_ffff) % below;
+      let [weight, heaviest, served] = [0, 0, 0];
+      const contend = async (kv: Kvorum): Promise<void> => {
+        await c.advance(draw(60));
+        const shared = !isSemaphore && draw(3) === 0;
+        const own = isSemaphore ? 100 : shared ? 1 : 300;
+        const waitMs = draw(3) === 0 ? draw(100) : undefined;
+        const options = { ttlMs, waitMs, ...(isSemaphore ? { places: 3 } : { shared }) };
+        const work = async (): Promise<void> => {
+          heaviest = Math.max(heaviest, (weight += own));
+          const { revision } = await kv.put(draw(4) === 0 ? `${name}/data` : 'other', '');
+          if (draw(10) === 0) await kv.compact(revision).catch(() => undefined);
+          await c.advance(draw(8) === 0 ? 60 : 2);
+          weight -= own;
+          served++;
+        };
+        await kv.withLock(name, work, options).catch((error: unknown) => {
+          if (waitMs === undefined || !KvorumError.is(error, 'TIMEOUT')) throw error;
+        });
       };
-      await kv.withLock(name, work, options).catch((error: unknown) => {
-        if (waitMs === undefined || !KvorumError.is(error, 'TIMEOUT')) throw error;
-      });
-    };
-    await Promise.all(clients.flatMap((kv) => times(12, () => contend(kv))));
-    expect(heaviest).toBe(300);
-    expect(served).toBeGreaterThan(30);
-  });
+      await Promise.all(clients.flatMap((kv) => times(12, () => contend(kv))));
+      expect(heaviest).toBe(300);
+      expect(served).toBeGreaterThan(30);
+    },
+  );
 });
 
 describe('the cost of acquiring a lock', () => {

@@ -58,7 +58,7 @@ describe('a queue', () => {
   test.each([
     { what: 'a call', outageMs: 15_000 },
     { what: 'a session', outageMs: 150_000 },
-  ])('gives a job whose claim was not answered for longer than $what lasts', ({ outageMs }) =>
+  ])('returns a job whose claim got no response for longer than $what lasts', ({ outageMs }) =>
     withCluster(async (kv, cluster) => {
       const worker = cluster.client({ name: 'worker' });
       const queue = worker.queue('mail', { ttlMs: 600_000 });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
 
-test.each([1, 2, 3])('revisions never fall after a raise, whichever nodes crash: seed %d', async (seed) => {
+test.each([1, 2, 3])('revisions never decrease after raiseRevision, whichever nodes crash: seed %d', async (seed) => {
   await using cluster = await testCluster({ seed });
   const kv = cluster.client({ timeoutMs: 60_000 });
   const watch = kv.watch({ prefix: 'k/', startAfter: 0, resync: false });

@@ -246,7 +246,7 @@ test('a frame larger than what can be given back at once is given back in parts'
   expect(reader.ends).toEqual([undefined]);
 });
 
-test('where a stream is opened: the leader when that is asked for, the nearest otherwise', () => {
+test('a stream is opened on the leader if the caller requests that, and otherwise on the nearest node', () => {
   const harness = connected();
   const sources = serve(harness, [1]);
   const leader = harness.cluster.nodes[1] as ClusterNode;
@@ -436,7 +436,7 @@ describe('streams that cannot be opened or are lost', () => {
     expect(harness.world.timerCount).toBe(0);
   });
 
-  test(`more than ${streamsMax} on a connection are refused, and one that is closed makes room`, () => {
+  test(`more than ${streamsMax} on a connection are refused, and closing one allows another`, () => {
     const harness = new Harness({ size: 1 });
     harness.world.run(50);
     const node = harness.cluster.nodes[0] as ClusterNode;
@@ -522,7 +522,7 @@ function checkRun({ seed, windowBytes, sizes, consumers }: Run): void {
   expect(world.openLinks, label).toHaveLength(3);
 }
 
-test('order, credit and bounds hold for every pace, size and delay', () => {
+test('order, credit and bounds hold for every reading speed, size and delay', () => {
   const run = fc.record({
     seed: fc.integer({ min: 1, max: 2 ** 31 - 1 }),
     windowBytes: fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 5_000 })),

@@ -37,7 +37,7 @@ test('a burst from ten clients succeeds with few wasted runs', async () => {
   expect(runs).toBeLessThan(600);
 });
 
-test('transactions that conflict on a range take turns too', async () => {
+test('transactions that conflict on a range also run one at a time', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   let runs = 0;
@@ -72,7 +72,7 @@ test('a new transaction does not overtake the queue', async () => {
   await Promise.all([slow, quick()]);
 });
 
-test('a nested transaction does not wait for the turn of the one around it', async () => {
+test('a nested transaction does not wait for the permit that the outer one holds', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const [kv, other] = [cluster.client(), cluster.client()];
   /** Conflicts once on `key`, and runs `then` in its second attempt. */
@@ -94,7 +94,7 @@ test('a nested transaction does not wait for the turn of the one around it', asy
   expect([await read(kv, 'outer'), await read(kv, 'inner')]).toEqual([21, 21]);
 });
 
-test('a transaction that hangs, throws or always conflicts passes its turn on', async () => {
+test('a transaction that hangs, throws or always conflicts passes its permit on', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   const faults = [() => new Promise(() => undefined), () => Promise.reject(new Error('no')), () => kv.increment('n')];

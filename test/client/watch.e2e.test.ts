@@ -228,7 +228,7 @@ describe('a watch goes on', () => {
 });
 
 describe('a live view', () => {
-  test('has what the store has, whole transactions at once, and says what changes', () =>
+  test('matches the store, applies each transaction as a whole, and reports the changes', () =>
     withCluster(async (kv, cluster) => {
       await kv.batch([
         { put: 'u/1', value: 'Ada' },

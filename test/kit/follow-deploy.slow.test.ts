@@ -105,7 +105,7 @@ describe('closing', () => {
     }),
   );
 
-  test('is not needed for slow handlers to commit about once a second', () =>
+  test('is not required for progress: slow handlers commit about once a second', () =>
     withNode(async (kv) => {
       const events = open(kv);
       const position = await fill(events, 1, 2, 3, 4, 5, 6);
@@ -140,7 +140,7 @@ describe('a release that adds a handler', () => {
       expect([calls, await seen(kv)]).toEqual([['1', '2'], '1 2 a']);
     }));
 
-  test('is told from a restore, after which the running batch must not commit', () =>
+  test('is distinguished from a restore, after which the running batch must not commit', () =>
     withNode(async (kv, cluster) => {
       const [events, gate] = [open(kv), new Gate()];
       const follower = events.follow(
@@ -180,7 +180,7 @@ describe('a release that adds a handler', () => {
       expect([await seen(kv), await old.status()]).toMatchObject(['1 2', { error: undefined }]);
     }));
 
-  test('can be rolled back with on: an event of the new type holds up only its stream', () =>
+  test('can be rolled back with log.on, where an event of the new type delays only its stream', () =>
     withNode(async (kv) => {
       const events = open(kv);
       const canary = events.on('h', { Added: () => 'new', Noted: () => 'new' });

@@ -87,7 +87,7 @@ describe('a follower', () => {
       expect(await seen(kv)).toBe('1 2 3 4 5 6 7 8 9 10');
     }));
 
-  test('from now sees what is published right after it was created', () =>
+  test('that starts from now sees an event that is published right after its creation', () =>
     withNode(async (kv) => {
       const events = log(kv, 'log/', schemas);
       await events.publish(added(1));
@@ -96,7 +96,7 @@ describe('a follower', () => {
       expect(await seen(kv)).toBe('2');
     }));
 
-  test('from now misses nothing if a restore removes its cursor', () =>
+  test('that starts from now misses nothing if a restore removes its cursor', () =>
     withNode(async (kv, cluster) => {
       const events = log(kv, 'log/', schemas);
       await events.publish(added(1));
@@ -227,7 +227,7 @@ describe('an event that fails', () => {
     }),
   );
 
-  test('is named if it does not fit its schema, or is corrupt', () =>
+  test('is reported as blocking if it does not fit its schema, or is corrupt', () =>
     withNode(async (kv, cluster) => {
       const { id } = await log(kv, 'log/', { Added: z.string() }).publish({ type: 'Added', data: 'one' });
       await kv.batch([{ putStamped: 'log/e/', value: 'not an event' }]);
@@ -278,7 +278,7 @@ describe('an event that fails', () => {
       expect(await seen(kv)).toBe('1 2');
     }));
 
-  test('is named if it ends every process that handles it', () =>
+  test('is reported as blocking if it crashes every process that handles it', () =>
     withNode(async (kv, cluster) => {
       const { ids } = await log(kv, 'log/', schemas).append('a', [1, 2, 3].map(added), fresh);
       for (let deaths = 0; (await listFollowers(kv, 'log/'))[0]?.blocked === undefined; deaths++) {

@@ -67,7 +67,7 @@ test('a migration that throws is visible, changes nothing and stops later ones',
     expect([await ran(kv), (await migrationStatus(kv, 'm/')).failure]).toEqual(['abc', undefined]);
   }));
 
-test('each resumes after the last committed page, even if up caught its error', () =>
+test('each() resumes after the last committed page, even if up() caught its error', () =>
   withNode(async (kv) => {
     await fillUsers(kv, 300);
     let failsAt = 'users/1200';
@@ -95,7 +95,7 @@ test('each resumes after the last committed page, even if up caught its error', 
     expect((await migrationStatus(kv, 'm/')).progress).toBeUndefined();
   }));
 
-test('each repeats a page whose entry was changed meanwhile', () =>
+test('each() repeats a page whose entry was changed meanwhile', () =>
   withNode(async (kv) => {
     await fillUsers(kv, 2);
     let isFirst = true;
@@ -109,7 +109,7 @@ test('each repeats a page whose entry was changed meanwhile', () =>
     expect(await valuesBelow(kv, 'users/')).toEqual(['5!', '0!']);
   }));
 
-test('each does not overwrite a concurrent write, and shrinks pages that are too large', () =>
+test('each() does not overwrite a concurrent write, and shrinks pages that are too large', () =>
   withNode(async (kv) => {
     await fillUsers(kv, 3);
     let isFirst = true;

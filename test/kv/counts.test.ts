@@ -137,7 +137,7 @@ test('many interleaved listings at past revisions keep their counts when memory 
     expect(cache.countsAtPastRevision(revision).countedPart(whole)).toEqual({ ...whole, count: 1_000 });
 });
 
-test('the counts of ended listings make way for the small intervals of a new one', () => {
+test('the cached counts of ended listings are evicted for the small intervals of a new one', () => {
   const cache = new CountCache(65_536);
   const [whole, keys] = [{ start: keyAt(0), end: keyAt(1_000) }, keysFrom(0, 1_000)];
   for (let revision = 1; revision <= 100; revision++) cache.recordPastCounts(revision, whole, keys);

@@ -103,7 +103,7 @@ function restored(source: FakeStore): FakeStore {
   return store;
 }
 
-test('a raise changes only the revision, also after restarts, snapshots and restores', () => {
+test('raising the revision changes only the revision, also after restarts, snapshots and restores', () => {
   const property = fc.property(fc.array(actionOf, { maxLength: 25 }), (actions) => {
     const [bench, model] = [new Bench(), new Model()];
     bench.run(del('nothing'));
@@ -121,7 +121,7 @@ test('a raise changes only the revision, also after restarts, snapshots and rest
   fc.assert(property, { numRuns: 100 });
 });
 
-test('a snapshot that lacks the first revision after a raise is refused', () => {
+test('a snapshot that lacks the first revision after raiseRevision is refused', () => {
   const bench = new Bench();
   bench.runAll([put('a', '1'), raise(2), put('b', '1'), put('c', '1')]);
   bench.write();
@@ -130,7 +130,7 @@ test('a snapshot that lacks the first revision after a raise is refused', () => 
   expect(() => prepared(new FakeStore()).addHistory(records)).toThrow('does not directly follow 1.0');
 });
 
-test('a raise has no effect below format level 7', () => {
+test('raiseRevision has no effect below format level 7', () => {
   const revisions = [6, 7].map((formatLevel) => {
     const store = new FakeStore();
     const machine = machineOf(store);
@@ -152,7 +152,7 @@ test('a raise has no effect below format level 7', () => {
   ]);
 });
 
-test('a node refuses a raise that would leave too few revisions', () => {
+test('a node refuses to raise the revision so far that too few revisions would be left', () => {
   const check = (revision: number): unknown => decodeCommand(encodeCommand(command(raise(revision), 1)));
   const { raisedRevisionMax } = kvLimits;
   expect(check(raisedRevisionMax)).toMatchObject({ operation: raise(raisedRevisionMax) });

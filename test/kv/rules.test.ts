@@ -32,7 +32,7 @@ describe('operations', () => {
     expect(findSingleKey(operation)).toBe(soleKey);
   });
 
-  it('write no key that they do not touch', () => {
+  it('write no key that they have not declared', () => {
     for (const operation of [put('b', '2'), del('b'), deleteRange('b', 'd'), closeSession]) {
       const bench = new Bench();
       bench.runAll(['a', 'b', 'c', 'd'].map((key) => put(key, '1')));

@@ -27,7 +27,7 @@ export const availabilityMutants: readonly Mutant[] = [
   {
     id: 'AVAIL3',
     name: 'the leader trusts a follower that reports nothing',
-    test: onCluster('a follower that reports nothing is judged by the entries that it stores'),
+    test: onCluster('a follower that reports nothing is evaluated by the entries that it stores'),
     edits: [{ file, find: 'progress && this.followerChecks.findFault(progress, nowMs)', replace: 'undefined' }],
   },
   {

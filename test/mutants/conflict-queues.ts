@@ -9,13 +9,13 @@ export const conflictQueueMutants: readonly Mutant[] = [
   {
     id: 'US1',
     name: 'a nested transaction waits for a turn',
-    test: { file, name: 'a nested transaction does not wait for the turn of the one around it' },
+    test: { file, name: 'a nested transaction does not wait for the permit that the outer one holds' },
     edits: [{ file: queues, find: 'enclosingAttempt.getStore()?.isRunning === true', replace: 'false' }],
   },
   {
     id: 'US2',
-    name: 'a transaction that hangs keeps its turn',
-    test: { file, name: 'a transaction that hangs, throws or always conflicts passes its turn on' },
+    name: 'a transaction that hangs keeps its permit',
+    test: { file, name: 'a transaction that hangs, throws or always conflicts passes its permit on' },
     edits: [
       { file: queues, find: 'const attemptOverrunGraceMs = 100;', replace: 'const attemptOverrunGraceMs = 100_000;' },
     ],

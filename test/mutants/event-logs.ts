@@ -239,7 +239,7 @@ export const eventLogMutants: readonly Mutant[] = [
     name: 'a page of a migration does not compare its entries',
     test: {
       file: migrations,
-      name: 'each repeats a page whose entry was changed meanwhile',
+      name: 'each() repeats a page whose entry was changed meanwhile',
     },
     edits: [
       {
@@ -254,7 +254,7 @@ export const eventLogMutants: readonly Mutant[] = [
     name: 'a resumed migration repeats its finished ranges',
     test: {
       file: migrations,
-      name: 'each resumes after the last committed page, even if up caught its error',
+      name: 'each() resumes after the last committed page, even if up() caught its error',
     },
     edits: [{ file: 'kit/migrate/run.ts', find: 'if (progress.calls > call.index) return true;', replace: '' }],
   },

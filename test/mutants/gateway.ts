@@ -43,7 +43,7 @@ export const gatewayMutants: readonly Mutant[] = [
     ],
     test: {
       file: relayTests,
-      name: 'a response to an earlier process of the node answers no request of the current one',
+      name: 'a response to an earlier process of the node is not matched to a request of the current one',
     },
   },
   {

@@ -15,7 +15,7 @@ export const logDeploymentMutants: readonly Mutant[] = [
   {
     id: 'LD2',
     name: 'a batch commits over a restored cursor at the same position',
-    test: { file: deploy, name: 'is told from a restore, after which the running batch must not commit' },
+    test: { file: deploy, name: 'is distinguished from a restore, after which the running batch must not commit' },
     edits: [{ file: 'kit/log/cursors.ts', find: 'after.createRevision === before.createRevision &&', replace: '' }],
   },
   {

@@ -3,7 +3,7 @@
 import type { KillingTest, Mutant } from './mutant.js';
 
 const raise = (name: string): KillingTest => ({ file: 'test/kv/raise-revision.test.ts', name });
-const model = raise('a raise changes only the revision, also after restarts, snapshots and restores');
+const model = raise('raising the revision changes only the revision, also after restarts, snapshots and restores');
 const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.slow.test.ts', name });
 const tookOver = mirror('a target that took over from a lost source is never overwritten');
 const guards = (name: string): KillingTest => ({ file: 'test/server/offline-guards.test.ts', name });
@@ -29,13 +29,13 @@ export const recoveryMutants: readonly Mutant[] = [
   {
     id: 'DR3',
     name: 'a snapshot may skip any revisions',
-    test: raise('a snapshot that lacks the first revision after a raise is refused'),
+    test: raise('a snapshot that lacks the first revision after raiseRevision is refused'),
     edits: [{ file: 'kv/revision-gaps.ts', find: ' && revision % revisionBumpUnit === 0', replace: '' }],
   },
   {
     id: 'DR4',
     name: 'a raise is applied while nodes of the previous release may be members',
-    test: raise('a raise has no effect below format level 7'),
+    test: raise('raiseRevision has no effect below format level 7'),
     edits: [{ file: 'kv/format-level.ts', find: 'raiseRevision: 7,', replace: 'raiseRevision: 6,' }],
   },
   {

@@ -9,7 +9,7 @@ export const taskChildMutants: readonly Mutant[] = [
     id: 'RV641',
     name: 'a cancelled parent suspends with an error that asks for other code',
     edits: [{ file, find: 'isUndoing && !needsOtherCodeVersion(this.record)', replace: 'isUndoing' }],
-    test: { file: testFile, name: 'by a cancelled parent that a worker of 0.2.0 has put back' },
+    test: { file: testFile, name: 'by a cancelled parent that a worker of 0.2.0 has delayed' },
   },
   {
     id: 'RV642',

@@ -39,7 +39,7 @@ const ruleMutants: readonly Mutant[] = [
   ),
   mutant(
     ['TO5', 'a late message is received'],
-    ['messages.slow', 'that is sent late counts as that, whenever a worker looks'],
+    ['messages.slow', 'that is sent late is treated as such, however late a worker reads it'],
     ['messages', 'note === undefined || note.sentMs <= deadlineMs', 'true'],
   ),
   mutant(

@@ -6,7 +6,7 @@ import type { NodeId } from '../../src/raft/types.js';
 import { VirtualCluster, type ClusterOptions } from './virtual-cluster.js';
 
 const roundTripMs = 80;
-/** Two round trips and the range of `linkDownElectionMs`. */
+/** Two round trips and the range from `linkDownElectionMsMin` to `linkDownElectionMsMax`. */
 const rivalWaitMs = { min: 2 * roundTripMs + 20, max: 2 * roundTripMs + 60 };
 const config = { electionTimeoutMsMin: 1_000, electionTimeoutMsMax: 2_000, startElectionMsMin: 1_000 };
 

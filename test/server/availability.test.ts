@@ -129,7 +129,7 @@ test.each(['follower', 'leader'])('on an idle cluster, check-rollout finds the h
   expect(await kv.status()).toMatchObject({ unavailable: [], failuresTolerated: 1 });
 });
 
-test('a follower that reports nothing is judged by the entries that it stores', async () => {
+test('a follower that reports nothing is evaluated by the entries that it stores', async () => {
   await using c = await testCluster();
   const kv = c.client();
   await kv.put('a', '1');

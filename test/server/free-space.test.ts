@@ -66,7 +66,7 @@ test.each([
 test.each([
   { groupMebibytes: 8, isLow: false },
   { groupMebibytes: 64, isLow: true },
-])('a node keeps room for its largest flush: %j', ({ groupMebibytes, isLow }) => {
+])('a node keeps enough free space for its largest flush: %j', ({ groupMebibytes, isLow }) => {
   const env = {
     clock: { nowMs: () => 0 },
     disk: { freeBytes: (done: (error: undefined, bytes: number) => void) => done(undefined, 5 * segmentBytes) },

@@ -22,7 +22,7 @@ test.each([
   [`${describeLineage({ clusterId: 'x' })}\n${describeLineage(own).replace('cluster', 'restored-from')}`, 'other'],
   ['<html>', 'unknown'],
   [undefined, 'unknown'],
-])('lineage %# is told apart', (page, relation) => {
+])('lineage %# is recognized as different', (page, relation) => {
   expect(compareLineage(own, page && `${page}\n`)).toBe(relation);
 });
 

@@ -140,7 +140,7 @@ test('a forwarded write without a response fails once, with the outcome unknown'
   }
 });
 
-test('a response to an earlier process of the node answers no request of the current one', () => {
+test('a response to an earlier process of the node is not matched to a request of the current one', () => {
   const pair = new Pair();
   pair.forward(write(1));
   pair.follower = pair.relayOf('f', 3);

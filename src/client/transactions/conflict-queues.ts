@@ -1,19 +1,20 @@
-// Lets one client's conflicting transactions take turns. Of several transactions that change the same key only one can
-// commit, so after a conflict they queue for that key and retry one at a time. A turn only saves work: the commit's
-// compares alone keep a transaction correct, so a turn may be skipped or taken away at any time.
+// Runs one client's conflicting transactions one at a time. Of several transactions that change the same key, only one
+// can commit. After a conflict, they therefore queue for that key, and only the holder of the queue's permit retries.
+// A permit only saves work: the commit's compares alone keep a transaction correct, so a permit may be skipped or taken
+// away at any time.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WaitScope } from '../wait-scope.js';
 
-/** Further transactions retry without a turn. */
+/** Further transactions retry without a permit. */
 const waitersMax = 10_000;
 /** After this many commits in a row the queue pauses, or other clients would rarely get a commit in. */
 const commitsBeforePauseMax = 16;
-/** A transaction that conflicts this often in one turn goes to the back, because it may never succeed. */
+/** A transaction that conflicts this often with one permit goes to the back, because it may never succeed. */
 const conflictsPerPermitMax = 8;
-/** An attempt loses its turn if it takes this much longer than twice the previous attempt. */
+/** An attempt loses its permit if it takes this much longer than twice the previous attempt. */
 const attemptOverrunGraceMs = 100;
 const fairnessPauseMsMax = 200;
 
@@ -21,7 +22,7 @@ interface KeyConflictQueue {
   readonly key: ByteString;
   /** In arrival order, each with the duration of its latest attempt. */
   readonly attemptMsByWaiter: Map<() => void, number>;
-  /** Resolves when the running attempt of the turn's holder ends. */
+  /** Resolves when the running attempt of the permit's holder ends. */
   whenAttemptEnds: Promise<void> | undefined;
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
   commitCount: number;
@@ -30,12 +31,12 @@ interface KeyConflictQueue {
   attemptMs: number;
 }
 
-/** The attempt, if any, within whose function the current code runs while that attempt holds a turn. */
+/** The attempt, if any, within whose function the current code runs while that attempt holds a permit. */
 const enclosingAttempt = new AsyncLocalStorage<{ isRunning: boolean }>();
 /** The queues of all clients. Before Node 24 an enabled storage slows every promise, so it is disabled at 0. */
 let activeQueueCount = 0;
 
-/** The queues of one client, by key. A queue exists while a transaction holds its turn. */
+/** The queues of one client, by key. A queue exists while a transaction holds its permit. */
 export class ConflictQueues {
   /** When the cluster last responded to the commit of one of this client's transactions. */
   lastCommitResponseMs = -Infinity;
@@ -48,8 +49,8 @@ export class ConflictQueues {
   }
 
   /**
-   * Waits for the turn of one of `keys`, preferring a key that has a queue. Rejects if `scope` ends first. Returns
-   * `undefined` if the caller must retry without a turn. `attemptMs` is the duration of the caller's latest attempt.
+   * Waits for the permit for one of `keys`, preferring a key that has a queue. Rejects if `scope` ends first. Returns
+   * `undefined` if the caller must retry without a permit. `attemptMs` is the duration of the caller's latest attempt.
    */
   async acquire(keys: readonly ByteString[], attemptMs: number, scope: WaitScope): Promise<QueuePermit | undefined> {
     const key = keys.find((candidate) => this.#queues.has(candidate)) ?? keys[0];
@@ -73,7 +74,7 @@ export class ConflictQueues {
   }
 
   /**
-   * The end of a running attempt that holds the turn of one of `keys`. A transaction without a turn commits only after
+   * The end of a running attempt that holds the permit for one of `keys`. A transaction without a permit commits only after
    * it, or a stream of new transactions could starve the queue.
    */
   findBlockingAttempt(keys: () => readonly ByteString[]): Promise<void> | undefined {
@@ -112,7 +113,7 @@ export class ConflictQueues {
   }
 }
 
-/** A transaction inside one that holds a turn never waits for a turn: the two could wait for each other. */
+/** A transaction inside one that holds a permit never waits for a permit: the two could wait for each other. */
 function isInsideRunningAttempt(): boolean {
   return enclosingAttempt.getStore()?.isRunning === true;
 }
@@ -151,7 +152,7 @@ export class QueuePermit {
     return this.#queue;
   }
 
-  /** Runs one attempt. If it takes much longer than `expectedMs`, the turn passes on while the attempt continues. */
+  /** Runs one attempt. If it takes much longer than `expectedMs`, the permit passes on while the attempt continues. */
   async run<T>(expectedMs: number, attempt: () => Promise<T>): Promise<T> {
     const context = { isRunning: true };
     let notify = (): void => undefined;
@@ -178,7 +179,7 @@ export class QueuePermit {
     }
   }
 
-  /** Records a conflict on `keys`, and returns whether the transaction still holds the turn. */
+  /** Records a conflict on `keys`, and returns whether the transaction still holds the permit. */
   keepAfterConflict(keys: readonly ByteString[], attemptMs: number): boolean {
     if (!this.#isHeld) return false;
     this.#queue.commitCount = 0;
@@ -190,7 +191,7 @@ export class QueuePermit {
     return this.#isHeld;
   }
 
-  /** Passes the turn on after an attempt that took `attemptMs` and committed. */
+  /** Passes the permit on after an attempt that took `attemptMs` and committed. */
   releaseAfterCommit(attemptMs: number): void {
     if (!this.#isHeld) return;
     const queue = this.#queue;

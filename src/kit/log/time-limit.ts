@@ -13,7 +13,7 @@ export interface TimeLimit {
 
 const timeoutErrors = new WeakSet<object>();
 
-/** Tells the TIMEOUT of `runWithTimeLimit` from one that the function threw. */
+/** Distinguishes the TIMEOUT of `runWithTimeLimit` from one that the function threw. */
 export function isOverTimeLimit(error: unknown): boolean {
   return error instanceof KvorumError && timeoutErrors.has(error);
 }

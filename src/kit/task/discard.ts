@@ -38,7 +38,7 @@ export function discardTask(
 }
 
 /**
- * Returns whether it has ended the task or freed the place of an overdue handler.
+ * Returns whether it has ended the task or freed the slot of an overdue handler.
  *
  * The task ends before its children are cancelled. In the other order, its last child would wake it, and it could
  * begin its next step. The key abandoned/<id> lets a worker or a later call finish what this call could not.

@@ -82,7 +82,7 @@ export class TaskExecution {
       if (claim.hasNewerFormat || claim.codeVersion > this.#host.queue.codeVersion)
         return await this.#declineNewerTask();
       if (claim.record.decision === undefined && !(await this.#runHandlerIfAllowed())) return;
-      // A step that has outlasted its timeout keeps this place of the `running` limit, so the undo needs another.
+      // A step that has outlasted its timeout keeps this slot of the `running` limit, so the undo needs another.
       if (claim.isRunningLimited && claim.hasRunningHandler()) return await claim.requeue();
       await this.#confirmOrUndoSteps();
     } catch (error) {

@@ -54,7 +54,7 @@ export async function* scanWithinBudget(
   }
 }
 
-/** Reads the record and the place at one revision. Returns `undefined` for an unknown id. */
+/** Reads the record and the task's location at one revision. Returns `undefined` for an unknown id. */
 export function locateTask(kv: TaskReader, layout: TaskKeys, id: string): Promise<LocatedTask | undefined> {
   return searchTask(kv, layout, id, ({ start, end }, revision) => kv.range({ start, end, revision }), true);
 }

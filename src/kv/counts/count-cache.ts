@@ -74,7 +74,7 @@ export class CountCache {
   recordPastCounts(revision: Revision, span: KeyInterval, keys: readonly ByteString[]): void {
     this.countsAtPastRevision(revision).record(span, keys);
     while (this.pastCountsBytes() > this.bytesMax) {
-      // Listings take turns, so evicting one that is in progress would make each of their pages count anew.
+      // Listings are interleaved, so evicting one that is in progress would make each of their pages count anew.
       const all = [...this.pastCounts.values()];
       if (this.lookupCount - (all[0]?.lookupCountAtLastUse ?? 0) > lookupsUntilRevisionIdle) this.evictPastRevision();
       else all.reduce((a, b) => (a.counts.bytes >= b.counts.bytes ? a : b)).counts.shrink();

@@ -70,7 +70,7 @@ describe('a message', () => {
     ['in time by a sender whose clock is a little ahead', 9_300, 900, ['m', 'timeout']],
     ['late', 11_000, 0, ['timeout', 'm']],
     ['late by a sender whose clock is behind', 11_000, -dayMs, ['timeout', 'm']],
-  ])('that is sent %s counts as that, whenever a worker looks', async (_, afterMs, skewMs, received) => {
+  ])('that is sent %s is treated as such, however late a worker reads it', async (_, afterMs, skewMs, received) => {
     await using f = await setUp();
     const handle = await startSuspended(f, twice);
     await f.c.advance(((await handle.status())?.waitingFor?.sinceMs ?? 0) + afterMs - f.kv.clock.wallMs());
@@ -80,7 +80,7 @@ describe('a message', () => {
     expect([await handle.result(soon), (await handle.inspect())?.messages]).toEqual([received, undefined]);
   });
 
-  test('without a time is in time, even behind a late one from a transaction', async () => {
+  test('without a recorded time is not late, even if it follows a late one from a transaction', async () => {
     await using f = await setUp();
     const handle = await startSuspended(f, twice);
     await f.c.skip(60_000);

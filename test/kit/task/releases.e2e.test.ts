@@ -71,7 +71,7 @@ test('sagas that pass between both releases run each step under one id and commi
   expect([ids.size, counts]).toEqual([60, Array(60).fill('1')]);
 });
 
-test('after a rollback, a retry by 0.2.0 repeats no kept step, and its discard leaves nothing for long', async () => {
+test('after a rollback, a retry by 0.2.0 repeats no kept step, and what its discard leaves behind is swept', async () => {
   const calls: string[] = [];
   let isDown = true;
   const handler: Handler = async (_, { step }) => {

@@ -326,7 +326,7 @@ describe('children', () => {
     expect([await (await f.jobs.start('')).result(soon), await leftovers(f)]).toEqual([[], []]);
   });
 
-  test('can be many, in the queue and the only slot of their parent', async () => {
+  test('can be many, and can share the queue and the only slot of their parent', async () => {
     const count = iterations(500, 40);
     await using f = await setUp();
     f.jobs.work(async (input, { children }) =>
@@ -431,7 +431,7 @@ describe('children', () => {
     expect(await f.kv.count({ prefix: 'jobs/q/' })).toBe(1);
   });
 
-  test('are awaited quietly by a cancelled parent that a worker of 0.2.0 has put back', async () => {
+  test('are awaited without repeated claims by a cancelled parent that a worker of 0.2.0 has delayed', async () => {
     await using f = await setUp();
     const workers = [f.jobs.work(fanOut(f)), parts(f.kv).work((_, { sleep }) => sleep('nap', dayMs).then(() => ''))];
     const handle = await startSuspended(f, 'a');

@@ -13,7 +13,7 @@ export class ReadIndexChecker {
   private readonly committedIndex: () => LogIndex;
   /**
    * For each pending read, by node and request id, the global commit index when it was requested. Bounded by
-   * `RaftConfig.readsMax`.
+   * the Raft setting that limits pending reads.
    */
   private readonly pendingReadsByNode = new Map<NodeId, Map<number, LogIndex>>();
 
