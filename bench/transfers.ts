@@ -143,7 +143,7 @@ function startWrites(client: Kvorum): void {
 async function measure(names: readonly string[]): Promise<void> {
   const unknown = names.find((name) => !Object.hasOwn(transfers, name));
   if (unknown !== undefined) throw new Error(`unknown transfer ${unknown}: use ${Object.keys(transfers).join(', ')}`);
-  const member = await DistantMember.start({});
+  const member = await DistantMember.start({ logEntriesMax: 20 + Math.min(3 * putsPerSecond, 5_000) });
   await member.leaveBehind(() => load(member.client));
   // This first snapshot also warms up the sender.
   await member.receiveSnapshot(noDistance);

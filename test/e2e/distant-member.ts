@@ -20,9 +20,9 @@ export interface LoggedEvent {
 
 export interface DistantMemberOptions extends Pick<LocalClusterOptions, 'adjustLaunch'> {
   readonly chunkBytes?: number;
+  /** Default 20. Under write load, the log must hold what is written while a snapshot is installed. */
+  readonly logEntriesMax?: number;
 }
-
-const logEntriesMax = 20;
 
 export class DistantMember {
   /** What the nodes have logged since n3 was last stopped. */
@@ -30,16 +30,24 @@ export class DistantMember {
   readonly cluster: LocalCluster;
   readonly client: KvorumClient;
   private readonly proxies: readonly Proxy[];
+  private readonly logEntriesMax: number;
 
-  private constructor(cluster: LocalCluster, client: KvorumClient, proxies: readonly Proxy[], events: LoggedEvent[]) {
+  private constructor(
+    cluster: LocalCluster,
+    client: KvorumClient,
+    proxies: readonly Proxy[],
+    events: LoggedEvent[],
+    logEntriesMax: number,
+  ) {
     this.cluster = cluster;
     this.client = client;
     this.proxies = proxies;
     this.events = events;
+    this.logEntriesMax = logEntriesMax;
   }
 
   /** Starts all members without a distance. */
-  static async start({ chunkBytes, adjustLaunch }: DistantMemberOptions): Promise<DistantMember> {
+  static async start({ chunkBytes, logEntriesMax = 20, adjustLaunch }: DistantMemberOptions): Promise<DistantMember> {
     const ports = await freePorts(3);
     const proxies = ports.map((port) => new Proxy({ host: '127.0.0.1', port }, new Prng(0)));
     onCleanup(() => proxies.forEach((proxy) => proxy.close()));
@@ -61,7 +69,7 @@ export class DistantMember {
     cluster.startAll();
     const client = await connectTo(cluster.endpoints);
     await untilAllCaughtUp(cluster, client);
-    return new DistantMember(cluster, client, proxies, events);
+    return new DistantMember(cluster, client, proxies, events, logEntriesMax);
   }
 
   /** Stops n3, runs `write`, and waits until the others have dropped the entries that n3 needs. */
@@ -74,7 +82,7 @@ export class DistantMember {
     await until(async () => {
       for (let i = 0; i < 10; i++) await client.put('tick', `${i}`);
       // A leader keeps up to twice its limit for a follower that has responded recently.
-      return Math.min(...(await this.readMetric('kvorum_store_applied_index'))) > lastIndex + 3 * logEntriesMax;
+      return Math.min(...(await this.readMetric('kvorum_store_applied_index'))) > lastIndex + 3 * this.logEntriesMax;
     }, 'the log to be compacted');
     this.events.splice(0);
   }
