@@ -654,6 +654,10 @@ export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'node
    * quota.
    */
   readonly quota?: { readonly dataBytes: number; readonly quotaBytes: number; readonly warningBytes: number };
+  /** Its priority for leadership, 0 if it has none. Like the next field, absent for a node of 0.3.0 or older. */
+  readonly priority?: number;
+  /** The round trips that it has measured to the members that it is connected to, by their ids. */
+  readonly roundTrips?: readonly { readonly to: string; readonly durationMs: number }[];
 }
 
 /** The result of `status`: the leader, the quorum and each node's report. */

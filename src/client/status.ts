@@ -3,7 +3,7 @@
 // slightly different times, so the result is not linearizable.
 
 import { KvorumError } from '../base/errors.js';
-import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
+import type { NodeHealth, NodePlacement, NodeStatus } from '../wire/clients/status.js';
 import type { StatusResponse } from '../wire/clients/responses.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
@@ -27,7 +27,7 @@ export async function readStatus(
         const response = await fetchNodeStatus(engine, nodeId, address, (request) =>
           send(request, Math.min(timeoutMs, nodeTimeoutMs)),
         );
-        const { status, health } = response;
+        const { status, health, placement } = response;
         if (health !== undefined) views.push({ status, health });
         return {
           id: status.nodeId,
@@ -35,6 +35,7 @@ export async function readStatus(
           reachable: true,
           ...toNodeReportFields(status),
           ...capacityFields(health),
+          ...placementFields(placement),
         };
       } catch (error) {
         if (!KvorumError.is(error)) throw error;
@@ -95,6 +96,15 @@ function capacityFields(health: NodeHealth | undefined): Partial<NodeReport> {
     ...(health.quota === undefined ? {} : { quota: health.quota }),
     refusedWrites: refusedNoSpace + refusedOverloaded,
   };
+}
+
+function placementFields(placement: NodePlacement | undefined): Partial<NodeReport> {
+  if (placement === undefined) return {};
+  const roundTrips = placement.roundTrips.map(({ nodeId, roundTripUs }) => ({
+    to: nodeId,
+    durationMs: roundTripUs / 1_000,
+  }));
+  return { priority: placement.priority, roundTrips };
 }
 
 /** The fields of a node's status that appear in its report. */

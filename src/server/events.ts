@@ -205,6 +205,8 @@ type SlownessEvent =
   | { readonly kind: 'memberAvailable'; readonly peer: NodeId }
   /** The leader's storage has made no progress for `raft.diskHungMs`, and another voter can take over. */
   | { readonly kind: 'handsOverForStore'; readonly forMs: Millis }
+  /** The leader starts a transfer to a voter of higher priority. */
+  | { readonly kind: 'handsOverForPriority'; readonly peer: NodeId }
   /** The round trip exceeds a third of the minimum election timeout. */
   | {
       readonly kind: 'roundTripLong';

@@ -164,6 +164,7 @@ export class ServerNode {
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
     const extendLogins: ServicesOptions['extendLogins'] = (extensions) => this.access.extendLogins?.(extensions);
+    const avoidsLeading = (): boolean => this.phase !== 'started' || options.avoidsLeading?.() === true;
     this.clients = this.createClients(network, scheduleFlush, this.access.connectionLimiter);
     this.inProcessLinks = new InProcessLinks(env.timers, runGuarded, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, scheduleFlush);
@@ -194,7 +195,8 @@ export class ServerNode {
       onReplicaStarted: options.onReplicaStarted,
       clients: this.allClients(),
       peers: this.peers,
-      createServices: (replica) => (this.services = new Services(replica, { ...options, extendLogins }, marker)),
+      createServices: (replica) =>
+        (this.services = new Services(replica, { ...options, extendLogins, avoidsLeading }, marker)),
       queueTokenlessJoiner: (node) => this.services?.memberChanges.queueTokenlessJoiner(node),
       fail: (error) => this.fail(error),
       scheduleFlush,
@@ -647,6 +649,7 @@ export class ServerNode {
       onStateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
       onCondition: (peer, frame) => this.replica?.availability.receive(peer, frame),
       onStoreProbe: (peer, frame) => this.replica?.availability.receiveStoreProbe(peer, frame),
+      onPriority: (peer, frame) => this.services?.preferredLeader.receive(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
       onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
       onLinkLost: (peer) => {

@@ -51,6 +51,7 @@ import { createRoutes } from './observability/http.js';
 import type { LogLevel } from './observability/logger.js';
 import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
+import { isPriority, priorityRuleText } from './config/priority.js';
 import { ServerNode, type NodeOptions } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { createNodeScrubber } from './scrub/node-scrubber.js';
@@ -74,6 +75,11 @@ export interface ServerOptions {
   readonly listen?: string;
   /** The host:port for health checks without TLS. Default: the member's `health` in the cluster file. */
   readonly health?: string;
+  /**
+   * This member's priority for leadership, a whole number from 0 to 1,000. The leader hands over to an available voter
+   * of higher priority. Default: the member's `priority` in the cluster file, or else 0.
+   */
+  readonly priority?: number | undefined;
   /** Allows a non-loopback address without TLS. Default: `false`. */
   readonly insecure?: boolean;
   /**
@@ -200,7 +206,12 @@ export async function startNode(
   mountServices: MountServices,
   accessChanges?: readonly AccessChange[],
 ): Promise<RunningServer> {
-  const options: ResolvedOptions = { ...given, accessChanges, cluster: withClusterDefaults(given.cluster) };
+  const options: ResolvedOptions = {
+    ...given,
+    accessChanges,
+    priority: resolvePriority(given),
+    cluster: withClusterDefaults(given.cluster),
+  };
   const { nodeId, cluster, insecure: isInsecure = false, passphrase } = options;
   const { address } = requireOwnMember(options);
   // Check this first, because taking the lock writes to the directory.
@@ -325,6 +336,7 @@ async function startInDirectory(
     events,
     ...staticNodeOptions(options),
     warnings: () => joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, findings(checks)),
+    avoidsLeading: () => pendingRepair.warning !== '',
     onReplicaStarted: () => pendingRepair.onReplicaStarted(),
     otherClusterWarning: () => otherClusters.otherClusterWarning,
     accessObserver: logs.audit?.observer,
@@ -373,6 +385,7 @@ function staticNodeOptions(
   options: ResolvedOptions,
 ): Pick<
   NodeOptions,
+  | 'priority'
   | 'peerProxies'
   | 'clusterName'
   | 'certificateClusterName'
@@ -382,10 +395,11 @@ function staticNodeOptions(
   | 'pid'
   | 'etcdEndpoint'
 > {
-  const { cluster, accessChanges, peerProxies } = options;
+  const { cluster, accessChanges, peerProxies, priority } = options;
   const own = requireOwnMember(options);
   return {
     peerProxies,
+    priority,
     clusterName: cluster.name,
     certificateClusterName: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),
@@ -675,6 +689,12 @@ function requireOwnMember({ nodeId, cluster }: ServerOptions): Member {
   throw new KvorumError('CONFIG', `node ${nodeId} is not in the cluster file, which lists ${known}`);
 }
 
+function resolvePriority({ priority, nodeId, cluster }: ServerOptions): number {
+  const resolved = priority ?? cluster.priorityOf?.get(nodeId) ?? 0;
+  if (isPriority(resolved)) return resolved;
+  throw new KvorumError('CONFIG', `priority must be ${priorityRuleText}, not ${JSON.stringify(resolved)}`);
+}
+
 function resolveListenAddress({ listen, nodeId, cluster }: ResolvedOptions, address: string): string {
   const fault = listen === undefined ? undefined : findAddressProblem(listen);
   if (fault !== undefined) throw new KvorumError('CONFIG', `listen ${fault}, not ${JSON.stringify(listen)}`);
@@ -703,6 +723,8 @@ function reload(
       settings.push('address');
     if (cluster.healthOf?.get(started.nodeId) !== started.cluster.healthOf?.get(started.nodeId))
       settings.push('health');
+    if (cluster.priorityOf?.get(started.nodeId) !== started.cluster.priorityOf?.get(started.nodeId))
+      settings.push('priority');
     if (cluster.name !== started.cluster.name) settings.push('name');
     if (!isDeepStrictEqual(cluster.tls, started.cluster.tls)) settings.push('tls');
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');

@@ -17,8 +17,9 @@ import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
 import type { Requests } from './api/requests.js';
 import { MemberChanges } from './members/member-changes.js';
+import { PreferredLeader } from './members/preferred-leader.js';
 import { VoterProbe } from './members/voter-probe.js';
-import { computeHealth, type LocalHealth } from './observability/health.js';
+import { computeHealth, describePlacement, type LocalHealth } from './observability/health.js';
 import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import { WatchHub } from './watch/hub.js';
@@ -38,6 +39,10 @@ export interface ServicesOptions {
   readonly jwtAuthenticator?: JwtAuthenticator | undefined;
   /** Default: scrypt on the thread pool. */
   readonly hashPassword?: PasswordHasher | undefined;
+  /** This member's priority for leadership. Default: 0. */
+  readonly priority?: number | undefined;
+  /** True while the node has a reason not to lead, such as a pending repair. It then claims no priority. */
+  readonly avoidsLeading?: (() => boolean) | undefined;
 }
 
 export class Services implements ReplicaServices {
@@ -48,25 +53,32 @@ export class Services implements ReplicaServices {
   readonly watches: WatchHub;
   readonly backups: Backups;
   readonly memberChanges: MemberChanges;
+  readonly preferredLeader: PreferredLeader;
   private readonly replica: ReplicaHandle;
   private readonly logins: Logins;
 
   constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker) {
-    const { clusterName, hashPassword = threadPoolHasher } = options;
+    const { clusterName, hashPassword = threadPoolHasher, priority = 0, avoidsLeading = () => false } = options;
     this.replica = replica;
     this.access = createAccessGate(replica, options, marker, (caller, frame, write) =>
       this.requests.receive(caller, frame, write),
     );
     this.logins = new Logins(replica, this.access, hashPassword);
-    this.memberChanges = new MemberChanges(replica.context, () => this.access.isEnabled, {
-      availability: replica.availability,
-      probe: new VoterProbe(replica),
-    });
+    const probe = new VoterProbe(replica);
+    this.memberChanges = new MemberChanges(
+      replica.context,
+      () => this.access.isEnabled,
+      { availability: replica.availability, probe },
+      () => this.preferredLeader.onManualTransfer(),
+    );
+    const { transfers } = this.memberChanges;
+    this.preferredLeader = new PreferredLeader(replica, { priority, avoidsLeading, probe, transfers });
     this.requestService = new RequestService(replica, {
       handleMemberRequest: (caller, frame) => this.memberChanges.handleRequest(caller, frame),
       login: (caller, frame) => this.logins.handleRequest(caller, frame),
       access: this.access,
       health: () => this.health,
+      placement: () => describePlacement(replica.context, priority),
     });
     this.requests = this.requestService.requests;
     this.proposedEntries = this.requestService.proposals;
@@ -136,6 +148,7 @@ export class Services implements ReplicaServices {
 
   tick(): void {
     this.memberChanges.tick();
+    this.preferredLeader.tick();
     this.access.tick();
     this.requestService.onHeartbeat();
   }
@@ -146,6 +159,7 @@ export class Services implements ReplicaServices {
     this.requestService.reads.halt();
     this.watches.halt();
     this.backups.halt();
+    this.preferredLeader.halt();
   }
 }
 

@@ -31,12 +31,14 @@ interface Changes {
   readonly metrics?: Values;
   readonly node?: Partial<NodeObservation>;
   readonly all?: Partial<NodeObservation>;
+  /** This applies to n3. */
+  readonly last?: Partial<NodeObservation>;
   readonly status?: Partial<ClusterStatus>;
   readonly rest?: Partial<ClusterObservation>;
 }
 
 /** A healthy cluster whose nodes have synced a million times, and 20 times during the measurement. */
-function observationWith({ metrics, node, all, status, rest }: Changes): ClusterObservation {
+function observationWith({ metrics, node, all, last, status, rest }: Changes): ClusterObservation {
   const voters = ['n1', 'n2', 'n3'];
   const nodes = voters.map((id): NodeObservation => ({
     id,
@@ -61,6 +63,7 @@ function observationWith({ metrics, node, all, status, rest }: Changes): Cluster
     }),
     ...all,
     ...(id === 'n1' ? node : {}),
+    ...(id === 'n3' ? last : {}),
   }));
   const health = { voters, unavailable: [], hasQuorum: true, failuresTolerated: 1 };
   const whole = { clusterId: 'c', leader: 'n1', term: 1, nodes, ...health, ...status };
@@ -145,6 +148,26 @@ test.each<[string, Changes, RegExp[]]>([
   ['an imprecise clock', { node: { clockOffset: { minMs: 0, maxMs: 5_000 } } }, []],
   ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
   ['a round trip that the timeout allows', { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } }, []],
+  [
+    'a long round trip between two followers',
+    { last: { roundTrips: [{ to: 'n2', durationMs: 500 }] } },
+    [/^warning round-trips n3 a round trip from n2 takes 500 ms.*electionTimeoutMsMin to 5000/],
+  ],
+  [
+    'a long round trip that prevents an election',
+    { node: { roundTrips: [{ to: 'n2', durationMs: 900 }] }, status: { leader: undefined, hasQuorum: false } },
+    [/^critical failure-tolerance/, /^warning round-trips n2 a round trip from n1 takes 900 ms/],
+  ],
+  [
+    'a round trip that only the timeout of the leader allows',
+    {
+      metrics: { 'kvorum_raft_follower_round_trip_seconds{peer="n3"}': 0.4, kvorum_raft_election_timeout_seconds: 4 },
+      last: {
+        metrics: samplesOf({ ...syncs(1e6 + 20, 1_000.02), ...hourly, kvorum_raft_election_timeout_seconds: 1 }),
+      },
+    },
+    [/^warning round-trips n3 .*election timeout \(1000 ms\)/],
+  ],
   ['mixed versions', { node: { formatLevelMax: 6 } }, [/^warning versions null the nodes run different/]],
   ['an unfinished upgrade', { all: { formatLevel: 6 } }, [/^warning versions null .*kvorum upgrade/]],
   ['an expiring certificate', { metrics: left('node', 10) }, [/^warning certificates n1 .* 10 days.*cert renew/]],

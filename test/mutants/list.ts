@@ -18,6 +18,7 @@ import { quotaBackupMutants } from './quota-backups.js';
 import { reserveReplayMutants } from './reserve-replay.js';
 import { restartMutants } from './restarts.js';
 import { diskMutants } from './disks.js';
+import { priorityMutants } from './priorities.js';
 import { availabilityMutants } from './availability.js';
 import { slowDiskMutants } from './slow-disks.js';
 import { electionMutants } from './elections.js';
@@ -109,6 +110,7 @@ export const mutants: readonly Mutant[] = [
   ...scrubMutants,
   ...slowDiskMutants,
   ...availabilityMutants,
+  ...priorityMutants,
   ...twoEventMutants,
   ...dataProtectionMutants,
   ...fullDiskMutants,

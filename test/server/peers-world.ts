@@ -131,6 +131,7 @@ export class Bench {
       onStateHash: nothing,
       onCondition: nothing,
       onStoreProbe: nothing,
+      onPriority: nothing,
       onSpaceReport: nothing,
       scheduleFlush: nothing,
     });

@@ -249,6 +249,12 @@ export const peerFrameOf = {
     isShortOfSpace: fc.boolean(),
   }),
   ping: fc.record({ kind: fc.constant('ping' as const), pingId: uint, isResponse: fc.boolean() }),
+  priority: fc.record({
+    kind: fc.constant('priority' as const),
+    priority: uint,
+    connectedVoterCount: uint,
+    isManualTransfer: fc.boolean(),
+  }),
   storeProbe: fc.record({ kind: fc.constant('storeProbe' as const), index: uint, isResponse: fc.boolean() }),
   etcdEndpoint: fc.record({
     kind: fc.constant('etcdEndpoint' as const),

@@ -7,13 +7,14 @@ import type { startServer as StartServer } from '../../embedded/start.js';
 import type { RestoreSource } from '../../server/backup/restore-source.js';
 import type { AuditConfig } from '../../server/config/audit.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
+import { priorityMax } from '../../server/config/priority.js';
 import type { RunningServer } from '../../server/server.js';
 import { limitBufferPool } from '../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
 import { readOpenFileLimit, describeLowFileLimit } from '../../server/resources/open-files.js';
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { parseSize } from '../terminal/options.js';
+import { integerParser, parseSize } from '../terminal/options.js';
 import { flushAndExit, printMessage } from '../terminal/output.js';
 import { exitDespiteFileCalls, forceExit } from './forced-exit.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
@@ -25,6 +26,7 @@ const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 interface StartFlags extends BackupFlags, StartConfigFlags {
   readonly listen?: string;
   readonly health?: string;
+  readonly priority?: number;
   readonly insecure?: boolean;
   readonly audit?: AuditConfig['level'];
   readonly auditFile?: string;
@@ -100,6 +102,7 @@ export function addStartCommand(program: Command): void {
         'KVORUM_INSECURE',
       ),
     )
+    .addOption(priorityOption())
     .addOption(initialAccessOption())
     .addOption(addressesOption())
     .addOption(ignoreRestoredClusterOption())
@@ -118,6 +121,11 @@ export function addStartCommand(program: Command): void {
 
 function parseProxies(text: string): Map<string, string> {
   return new Map(new URLSearchParams(text.replaceAll(',', '&')));
+}
+
+function priorityOption(): Option {
+  const text = `leadership moves to the available voter with the highest priority, 0 to ${priorityMax} (default: "priority" in the cluster file, else 0)`;
+  return new Option('--priority <number>', text).env('KVORUM_PRIORITY').argParser(integerParser(0, priorityMax));
 }
 
 function addressesOption(): Option {
@@ -232,6 +240,7 @@ async function runStart(flags: StartFlags): Promise<void> {
       audit: { level: flags.audit, file: flags.auditFile },
       ...(flags.listen === undefined ? {} : { listen: flags.listen }),
       ...(flags.health === undefined ? {} : { health: flags.health }),
+      priority: flags.priority,
       insecure: flags.insecure ?? false,
       // Not a flag, because every user on the machine can read command lines.
       passphrase: process.env['KVORUM_KEY_PASSPHRASE'],

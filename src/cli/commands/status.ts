@@ -7,6 +7,7 @@ import { escapeControls } from '../../base/escapes.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
+import { formatRoundTrip, listMemberLinks } from '../member-links.js';
 import { describeOtherClusters, findOtherClusters, type OtherCluster } from '../other-clusters.js';
 import { readStatusOfAllMembers } from '../whole-status.js';
 
@@ -94,7 +95,9 @@ export function statusLines(status: ClusterStatus, width = outputWidth()): strin
     `cluster ${status.clusterId ?? 'unknown'}, leader ${leader}, term ${status.term}`,
     ...(status.principal === undefined ? [] : [`authenticated as ${status.principal}`]),
     ...fitColumns([head, ...rows], rightAligned, width),
-    ...[...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) => escapeControls(line)),
+    ...[...placementLines(status), ...quorumLines(status), ...status.nodes.flatMap(capacityLines)].map((line) =>
+      escapeControls(line),
+    ),
     ...status.nodes
       .filter(({ trouble = '' }) => trouble !== '')
       .map(({ id, trouble = '' }) => escapeControls(`${id}: ${trouble}`)),
@@ -121,6 +124,17 @@ function quorumLines(status: ClusterStatus): string[] {
     lines.push(`warning: ${voters.join()} is the only voter, so an acknowledged write may exist only on its disk`);
   }
   return lines;
+}
+
+/** The members' priorities, if any has one, and the round trip between each pair of connected members. */
+function placementLines({ nodes }: ClusterStatus): string[] {
+  const priorities = nodes.flatMap(({ id, priority = 0 }) => (priority === 0 ? [] : [`${id} ${priority}`]));
+  const links = listMemberLinks(nodes);
+  const roundTripLines = [...new Set(links.map(({ from }) => from))].map((id) => {
+    const own = links.filter(({ from }) => from === id);
+    return `round trip from ${id}: ${own.map(({ to, roundTripMs }) => `to ${to} ${formatRoundTrip(roundTripMs)}`).join(', ')}`;
+  });
+  return [...(priorities.length === 0 ? [] : [`leader priorities: ${priorities.join(', ')}`]), ...roundTripLines];
 }
 
 function capacityLines({ id, spaceShortage, refusedWrites = 0, quota }: NodeReport): string[] {

@@ -4,7 +4,8 @@
 import { escapeControls } from '../../base/escapes.js';
 import { colorize, type Color } from '../terminal/output.js';
 import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
-import { checkCertificates, checkClocks, checkRoundTrips } from './network-checks.js';
+import { checkCertificates, checkClocks } from './network-checks.js';
+import { checkRoundTrips } from './round-trip-check.js';
 import type { ClusterObservation } from './observation.js';
 import { checkBackups, checkDiskSpace, checkFileLimits, checkFsync, checkQuota } from './resource-checks.js';
 import type { CheckResult, Problem } from './results.js';

@@ -1,5 +1,4 @@
-// The `kvorum doctor` checks of what nodes need in order to work together: round trips, clocks and
-// certificates.
+// The `kvorum doctor` checks of what nodes need in order to work together: clocks and certificates.
 
 import { smallestSkewMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { ClusterObservation } from './observation.js';
@@ -12,34 +11,6 @@ import {
   type CheckResult,
   type Problem,
 } from './results.js';
-
-/** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
-const defaultElectionTimeoutMs = 1_000;
-
-export function checkRoundTrips({ nodes, status }: ClusterObservation): CheckResult {
-  const leader = nodes.find(({ id }) => id === status.leader);
-  const timeoutMs =
-    1_000 * (leader?.metrics?.value('kvorum_raft_election_timeout_seconds') ?? defaultElectionTimeoutMs / 1_000);
-  // Skip unavailable members: for a member that has stopped responding, the leader still reports the last
-  // round trip.
-  const followers = nodes.filter(({ id }) => id !== status.leader && status.unavailable?.includes(id) !== true);
-  const { summary, problems } = checkEachNode(followers, ({ id }) => {
-    const seconds = leader?.metrics?.value('kvorum_raft_follower_round_trip_seconds', id);
-    if (seconds === undefined) return undefined;
-    const measurement = formatDuration(1_000 * seconds);
-    const message = `a round trip from the leader takes ${measurement}, more than a third of the election timeout (${timeoutMs} ms)`;
-    const advice = `Check the network and the CPU of both nodes. If the latency is normal for this link, set raft.electionTimeoutMsMin to ${Math.round(10_000 * seconds)} and raft.electionTimeoutMsMax to twice that on all nodes.`;
-    return { measurement, problems: 1_000 * seconds > timeoutMs / 3 ? [warningProblem(message, advice)] : [] };
-  });
-  const local = checkEachNode(nodes, ({ roundTripMs }) =>
-    roundTripMs === undefined ? undefined : { measurement: formatDuration(roundTripMs), problems: [] },
-  );
-  const parts = [
-    ...(summary === undefined ? [] : [`from the leader: ${summary}`]),
-    ...(local.summary === undefined ? [] : [`from this machine: ${local.summary}`]),
-  ];
-  return { summary: parts.length === 0 ? undefined : parts.join('; '), problems };
-}
 
 const clockSkewMsMax = 1_000;
 const localClockOffset: ClockOffset = { minMs: 0, maxMs: 0 };

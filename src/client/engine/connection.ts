@@ -6,6 +6,7 @@
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
+import { forOlderRelease } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import {
   isResponseFrame,
@@ -80,7 +81,7 @@ export class Connection implements LinkOwner, RequestConnection {
   mayBeProxy = false;
   /** The node can relay requests to the leader. */
   canRelay = false;
-  /** Whether the node accepts a `members` request with `probes`. */
+  /** Whether the node accepts the fields that `forOlderRelease` removes. */
   private probesVoters = false;
   /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
@@ -236,9 +237,7 @@ export class Connection implements LinkOwner, RequestConnection {
     if (this.link !== undefined) this.context.env.network.onRequest?.(this.link, requestId, request);
     if (!request.isWrite) this.outstandingReadCount++;
     const frame = request.buildFrame(requestId, nowMs);
-    // A node of an older release cannot decode the request for a probe, and lists the members without one.
-    const isTooNew = frame.kind === 'members' && !this.probesVoters;
-    this.outbox.add(isTooNew ? { ...frame, probes: undefined } : frame, request, request.bytes);
+    this.outbox.add(this.probesVoters ? frame : forOlderRelease(frame), request, request.bytes);
   }
 
   forgetRequest(request: SentRequest, isSilent: boolean): void {

@@ -261,6 +261,7 @@ const traitsByRequestKind = {
       kind: 'status',
       requestId,
       timeoutMs,
+      wantsPlacement: true,
       ...(nodeId === undefined ? {} : { nodeId }),
     }),
   },

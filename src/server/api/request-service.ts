@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { DurationHistogram } from '../../base/histogram.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import type { NodeHealth } from '../../wire/clients/status.js';
+import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import { entryLimits } from '../../wire/limits.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { isStorageFailure, type Caller } from './caller.js';
@@ -20,6 +20,7 @@ import { StatusRequests } from './status-requests.js';
 
 export interface RequestServiceOptions extends Pick<RequestsOptions, 'handleMemberRequest' | 'login' | 'access'> {
   health(): NodeHealth;
+  placement(): NodePlacement;
 }
 
 /** What the metrics report about requests. The durations are `undefined` if requests are not timed. */
@@ -38,7 +39,10 @@ export class RequestService {
   private readonly formatUpgrade: FormatUpgrade;
   private readonly slowRequests: SlowRequests | undefined;
 
-  constructor(replica: ReplicaHandle, { handleMemberRequest, login, access, health }: RequestServiceOptions) {
+  constructor(
+    replica: ReplicaHandle,
+    { handleMemberRequest, login, access, health, placement }: RequestServiceOptions,
+  ) {
     this.replica = replica;
     const { context } = replica;
     const { env, config, formatSupport, stateMachine, status, scheduleFlush } = context;
@@ -62,7 +66,7 @@ export class RequestService {
         context.raft.role === 'leader' ? replica.clusterClock.nextEntryTimes().clusterTimeMs : undefined,
       scheduleFlush,
     });
-    this.statusRequests = new StatusRequests({ status, health, scheduleFlush });
+    this.statusRequests = new StatusRequests({ status, health, placement, scheduleFlush });
     this.formatUpgrade = new FormatUpgrade(context, replica.clusterClock);
     this.requests = new Requests({
       proposals: this.proposals,

@@ -115,7 +115,7 @@ export class Requests {
         this.options.login(caller, frame);
         return;
       case 'status':
-        this.options.statusRequests.submit(caller, frame.requestId);
+        this.options.statusRequests.submit(caller, frame.requestId, frame.wantsPlacement);
         return;
       case 'raiseFormat':
         this.receiveUpgrade(caller, frame);

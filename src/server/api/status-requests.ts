@@ -1,7 +1,7 @@
 // Serves status requests. They are cheap to send and costly to serve, so the status is computed once per tick
 // and each tick sends a bounded number of responses. One caller's requests never delay other work.
 
-import type { NodeHealth, NodeStatus } from '../../wire/clients/status.js';
+import type { NodeHealth, NodePlacement, NodeStatus } from '../../wire/clients/status.js';
 import { errorResponse, type Caller } from './caller.js';
 
 /** Pending status requests per caller. */
@@ -13,11 +13,13 @@ const responsesPerTickMax = 32;
 interface PendingStatus {
   readonly caller: Caller;
   readonly requestId: number;
+  readonly wantsPlacement: boolean;
 }
 
 export interface StatusRequestsOptions {
   status(): NodeStatus;
   health(): NodeHealth;
+  placement(): NodePlacement;
   /** Requests a call to `flush` at the end of this tick. */
   scheduleFlush(): void;
 }
@@ -31,7 +33,7 @@ export class StatusRequests {
     this.options = options;
   }
 
-  submit(caller: Caller, requestId: number): void {
+  submit(caller: Caller, requestId: number, wantsPlacement = false): void {
     const count = this.requestCountByCaller.get(caller) ?? 0;
     if (count >= requestsPerCallerMax) {
       caller.respond(
@@ -45,7 +47,7 @@ export class StatusRequests {
     }
     this.requestCountByCaller.set(caller, count + 1);
     if (this.waitingRequests.length === 0) this.options.scheduleFlush();
-    this.waitingRequests.push({ caller, requestId });
+    this.waitingRequests.push({ caller, requestId, wantsPlacement });
   }
 
   /** Called at the end of a tick. */
@@ -53,10 +55,11 @@ export class StatusRequests {
     if (this.waitingRequests.length === 0) return;
     let status: NodeStatus | undefined;
     let health: NodeHealth | undefined;
+    let placement: NodePlacement | undefined;
     let sent = 0;
     let taken = 0;
     while (taken < this.waitingRequests.length && sent < responsesPerTickMax) {
-      const { caller, requestId } = this.waitingRequests[taken++] as PendingStatus;
+      const { caller, requestId, wantsPlacement } = this.waitingRequests[taken++] as PendingStatus;
       const count = this.requestCountByCaller.get(caller) ?? 0;
       if (count > 1) this.requestCountByCaller.set(caller, count - 1);
       else this.requestCountByCaller.delete(caller);
@@ -64,7 +67,8 @@ export class StatusRequests {
       status ??= this.options.status();
       // Send the health field only to clients that can decode it. An older client would close its connection.
       const later = caller.supportsHealth === true ? { health: (health ??= this.options.health()) } : {};
-      caller.respond({ kind: 'status', requestId, status, ...later });
+      const latest = wantsPlacement ? { placement: (placement ??= this.options.placement()) } : {};
+      caller.respond({ kind: 'status', requestId, status, ...later, ...latest });
       sent++;
     }
     this.waitingRequests = this.waitingRequests.slice(taken);

@@ -30,6 +30,7 @@ import {
   type NodeConfig,
   type SettingGroup,
 } from './node-config.js';
+import { isPriority, priorityRuleText } from './priority.js';
 import { resolveRaftTimeouts } from './raft-timeouts.js';
 import type { TlsConfig } from './tls.js';
 
@@ -45,6 +46,8 @@ export interface ClusterConfig {
   readonly listenOf: ReadonlyMap<NodeId, string>;
   /** The host:port where a member serves health checks without TLS. */
   readonly healthOf?: ReadonlyMap<NodeId, string>;
+  /** The members' priorities for leadership. A node reads only its own. */
+  readonly priorityOf?: ReadonlyMap<NodeId, number>;
   /** The node settings, with defaults filled in. */
   readonly node: NodeConfig;
   /** The TLS settings; `undefined` turns off encryption and client authentication. */
@@ -109,6 +112,7 @@ export const clusterFileSchema = z.strictObject({
         address: addressSchema,
         listen: addressSchema.optional(),
         health: addressSchema.optional(),
+        priority: z.number().refine(isPriority, `must be ${priorityRuleText}`).optional(),
       }),
     )
     .min(1)
@@ -268,6 +272,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     members: members.map(({ id, address: at }) => ({ nodeId: id, address: at })),
     listenOf: given('listen'),
     healthOf: given('health'),
+    priorityOf: new Map(members.flatMap(({ id, priority }) => (priority === undefined ? [] : [[id, priority]]))),
     node,
     tls: resolveTlsConfig(parsed.data, source),
     http: parsed.data.http,

@@ -15,10 +15,16 @@ const pendingTransfersMax = 16;
 /** How long a target may take to catch up, as a multiple of `electionTimeoutMsMax`. */
 const catchUpTimeoutFactor = 5;
 
-interface Transfer {
-  readonly caller: Caller;
-  readonly requestId: number;
+export interface Transfer {
   readonly targetId: NodeId;
+  /** How long the target may take to catch up, if that is less than the usual limit. */
+  readonly timeoutMs: Millis;
+  /** Checked until the transfer starts. */
+  isAbandoned(): boolean;
+  /** The target has caught up, and writes are about to stop. */
+  onStart(): void;
+  /** Called once, without an error if the target leads. */
+  onEnd(error?: { readonly code: 'TIMEOUT' | 'NOT_LEADER'; readonly message: string }): void;
 }
 
 interface PendingTransfer extends Transfer {
@@ -32,18 +38,21 @@ interface PendingTransfer extends Transfer {
 
 export class LeadershipTransfers {
   private readonly context: MemberChangesContext;
+  private readonly onManualTransfer: () => void;
   private readonly transfersAwaitingCatchUp = new Set<PendingTransfer>();
   /** This list stays short, because a leader accepts no new requests during a transfer. */
   private readonly startedTransfers: Transfer[] = [];
 
-  constructor(context: MemberChangesContext) {
+  constructor(context: MemberChangesContext, onManualTransfer: () => void) {
     this.context = context;
+    this.onManualTransfer = onManualTransfer;
   }
 
   /** Throws `INVALID_ARGUMENT` if the target is not a voter, and `CONFLICT` if it is being repaired. */
   begin(caller: Caller, { requestId, nodeId, timeoutMs }: ChangeMemberRequest): void {
-    const { raft, env, config, peers } = this.context;
+    const { raft, peers } = this.context;
     if (nodeId === this.context.nodeId) {
+      this.onManualTransfer();
       caller.respond({ kind: 'memberChanged', requestId });
       return;
     }
@@ -66,14 +75,27 @@ export class LeadershipTransfers {
         `${pendingTransfersMax} leadership transfers are already pending: try again later`,
       );
     }
-    const waitMs = Math.min(timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
+    this.submit({
+      targetId: nodeId,
+      timeoutMs,
+      isAbandoned: () => caller.isGone || caller.isCancelled(requestId),
+      onStart: this.onManualTransfer,
+      onEnd: (error) =>
+        caller.respond(
+          error ? errorResponse(requestId, error.code, error.message) : { kind: 'memberChanged', requestId },
+        ),
+    });
+  }
+
+  /** Starts the transfer once its target, which must be another voter, has caught up. */
+  submit(transfer: Transfer): void {
+    const { env, config } = this.context;
+    const waitMs = Math.min(transfer.timeoutMs, catchUpTimeoutFactor * config.raft.electionTimeoutMsMax);
     const deadlineMs = env.clock.nowMs() + waitMs;
     this.transfersAwaitingCatchUp.add({
-      caller,
-      requestId,
-      targetId: nodeId,
+      ...transfer,
       deadlineMs,
-      catchUpRound: this.beginCatchUpRound(nodeId),
+      catchUpRound: this.beginCatchUpRound(transfer.targetId),
     });
   }
 
@@ -82,13 +104,14 @@ export class LeadershipTransfers {
     const { env, config, loop } = this.context;
     for (const transfer of this.transfersAwaitingCatchUp) {
       if (transfer.targetId !== peer || index < transfer.catchUpRound.index) continue;
-      if (!isLeading(this.context) || isAbandoned(transfer)) continue;
+      if (!isLeading(this.context) || transfer.isAbandoned()) continue;
       if (env.clock.nowMs() - transfer.catchUpRound.sinceMs > config.raft.electionTimeoutMsMin) {
         transfer.catchUpRound = this.beginCatchUpRound(peer);
         continue;
       }
       this.transfersAwaitingCatchUp.delete(transfer);
       this.startedTransfers.push(transfer);
+      transfer.onStart();
       loop.step({ kind: 'transferLeadership', to: peer });
     }
   }
@@ -98,23 +121,22 @@ export class LeadershipTransfers {
     for (const transfer of this.transfersAwaitingCatchUp) this.checkPending(transfer);
     const { leaderId, isTransferring } = this.context.raft;
     if (isTransferring || leaderId === undefined) return;
-    for (const { caller, requestId, targetId } of this.startedTransfers.splice(0)) {
+    for (const { targetId, onEnd } of this.startedTransfers.splice(0)) {
       const message = `node ${targetId} did not take over in time; the leader is node ${leaderId}: see kvorum member list`;
-      const isDone = leaderId === targetId;
-      caller.respond(isDone ? { kind: 'memberChanged', requestId } : errorResponse(requestId, 'TIMEOUT', message));
+      onEnd(leaderId === targetId ? undefined : { code: 'TIMEOUT', message });
     }
   }
 
   private checkPending(transfer: PendingTransfer): void {
-    const { caller, requestId, targetId, deadlineMs } = transfer;
+    const { targetId, deadlineMs, onEnd } = transfer;
     const { env, raft } = this.context;
     if (raft.role !== 'leader') {
       this.transfersAwaitingCatchUp.delete(transfer);
-      caller.respond(errorResponse(requestId, 'NOT_LEADER', 'this node lost leadership before the transfer began'));
+      onEnd({ code: 'NOT_LEADER', message: 'this node lost leadership before the transfer began' });
       return;
     }
     const isReachable = recentlyActivePredicate(this.context)(targetId);
-    if (isReachable && env.clock.nowMs() < deadlineMs && !isAbandoned(transfer)) {
+    if (isReachable && env.clock.nowMs() < deadlineMs && !transfer.isAbandoned()) {
       // Probe again, because the previous probe or its response may have been lost.
       probeAppliedIndex(this.context, targetId);
       return;
@@ -122,14 +144,10 @@ export class LeadershipTransfers {
     this.transfersAwaitingCatchUp.delete(transfer);
     const why = isReachable ? 'it is behind in applying the log' : 'it is not responding';
     const message = `node ${targetId} did not take over because ${why}: wait for it, or choose another member`;
-    caller.respond(errorResponse(requestId, 'TIMEOUT', message));
+    onEnd({ code: 'TIMEOUT', message });
   }
 
   private beginCatchUpRound(peer: NodeId): PendingTransfer['catchUpRound'] {
     return { index: probeAppliedIndex(this.context, peer), sinceMs: this.context.env.clock.nowMs() };
   }
-}
-
-function isAbandoned({ caller, requestId }: Transfer): boolean {
-  return caller.isGone || caller.isCancelled(requestId);
 }

@@ -55,19 +55,24 @@ export interface VoterChecks {
 }
 
 export class MemberChanges {
+  readonly transfers: LeadershipTransfers;
   private readonly context: MemberChangesContext;
   private readonly isAccessEnabled: () => boolean;
   private readonly voterChecks: VoterChecks;
   private readonly promoter: AutoPromoter;
-  private readonly transfers: LeadershipTransfers;
   private pendingChanges: PendingChange[] = [];
 
-  constructor(context: MemberChangesContext, isAccessEnabled: () => boolean, voterChecks: VoterChecks) {
+  constructor(
+    context: MemberChangesContext,
+    isAccessEnabled: () => boolean,
+    voterChecks: VoterChecks,
+    onManualTransfer: () => void = () => undefined,
+  ) {
     this.voterChecks = voterChecks;
     this.context = context;
     this.isAccessEnabled = isAccessEnabled;
     this.promoter = new AutoPromoter(context, (change) => void this.propose(change));
-    this.transfers = new LeadershipTransfers(context);
+    this.transfers = new LeadershipTransfers(context, onManualTransfer);
   }
 
   /** See `AutoPromoter.queueTokenlessJoiner`. */

@@ -3,7 +3,7 @@
 // in server/replica/availability/availability.ts.
 
 import type { NodeId } from '../../base/env.js';
-import type { NodeHealth } from '../../wire/clients/status.js';
+import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import type { MemberAvailability } from '../replica/availability/availability.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { FreeSpaceGuard } from '../resources/free-space.js';
@@ -52,6 +52,18 @@ export function computeHealth(
     refusedOverloaded: refused.OVERLOADED,
     quota: quota.usage,
   };
+}
+
+/** This member's priority, and its round trips to the members that it is connected to. */
+export function describePlacement(
+  { view, peers }: Pick<ReplicaContext, 'view' | 'peers'>,
+  priority: number,
+): NodePlacement {
+  const roundTrips = view.currentMembership.members.flatMap(({ nodeId }) => {
+    const roundTripMs = peers.roundTripMs(nodeId);
+    return roundTripMs === undefined ? [] : [{ nodeId, roundTripUs: Math.round(roundTripMs * 1_000) }];
+  });
+  return { priority, roundTrips };
 }
 
 /** Available voters beyond a majority; negative without one. */

@@ -317,6 +317,10 @@ const logMessages = {
     text: ({ peer }) => `node ${peer} stores and applies entries again`,
     rateLimitKey: ({ peer }) => peer,
   },
+  handsOverForPriority: {
+    level: 'info',
+    text: ({ peer }) => `node ${peer} has a higher priority: transferring leadership`,
+  },
   handsOverForStore: {
     level: 'warn',
     text: ({ forMs }) => `the storage has made no progress for ${forMs} ms: transferring leadership`,

@@ -10,6 +10,7 @@ import type {
   PeerBootstrap,
   PeerHello,
   PeerRejection,
+  PriorityFrame,
   SpaceReport,
   StateHashFrame,
   StoreProbeFrame,
@@ -71,6 +72,7 @@ export interface PeersOptions {
   onStateHash(peer: NodeId, frame: StateHashFrame): void;
   onCondition(peer: NodeId, frame: ConditionFrame): void;
   onStoreProbe(peer: NodeId, frame: StoreProbeFrame): void;
+  onPriority(peer: NodeId, frame: PriorityFrame): void;
   onSpaceReport(peer: NodeId, report: SpaceReport): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
   onForwardedFrame(peer: NodeId, frame: RelayFrame): void;

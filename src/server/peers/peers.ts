@@ -31,6 +31,7 @@ import {
   type PeerRaftFrame,
   type PeerRejection,
   type PingFrame,
+  type PriorityFrame,
   type SpaceReport,
   type StoreProbeFrame,
   type StateHashFrame,
@@ -83,7 +84,14 @@ export const termJumpMax = 1_000_000;
 export const snapshotBacklogBytesMax: number = 4 * 1_048_576;
 
 type QueuedFrame =
-  PeerRaftFrame | StateHashFrame | EtcdEndpointFrame | ConditionFrame | SpaceReport | PingFrame | StoreProbeFrame;
+  | PeerRaftFrame
+  | StateHashFrame
+  | EtcdEndpointFrame
+  | ConditionFrame
+  | SpaceReport
+  | PingFrame
+  | PriorityFrame
+  | StoreProbeFrame;
 
 export interface PeerStats {
   readonly outboundLinkCount: number;
@@ -242,7 +250,7 @@ export class Peers implements ForwardingLinks {
   }
 
   /** Queues a condition or a space report, like `send`. An older release would close the link, so it gets none. */
-  sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame): void {
+  sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame | PriorityFrame): void {
     if (this.exchangesConditions(peer)) this.enqueueFrame(peer, frame);
   }
 
@@ -663,6 +671,9 @@ export class Peers implements ForwardingLinks {
         return;
       case 'spaceReport':
         this.options.onSpaceReport(peer, frame);
+        return;
+      case 'priority':
+        this.options.onPriority(peer, frame);
         return;
       case 'ping':
         this.receivePing(peer, frame);

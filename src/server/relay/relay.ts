@@ -2,6 +2,7 @@
 // connects the forwarder and the receiver to the links between members.
 
 import type { Millis, NodeId } from '../../base/env.js';
+import { forOlderRelease } from '../../wire/clients/requests.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import { isJwtNoLongerValid, type Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
@@ -41,9 +42,8 @@ export class RequestForwarding {
     // Only this node can tell that a JWT has ended, so it refuses the request itself.
     if (caller.principal.jwt !== undefined && isJwtNoLongerValid(caller.principal, this.options.clock.wallMs()))
       return false;
-    // A leader of an older release cannot decode the request for a probe, and lists the members without one.
-    const isTooNew = frame.kind === 'members' && !this.options.links.exchangesConditions(peer);
-    this.forwarder.forward(peer, caller, isTooNew ? { ...frame, probes: undefined } : frame, (response) => {
+    const decodable = this.options.links.exchangesConditions(peer) ? frame : forOlderRelease(frame);
+    this.forwarder.forward(peer, caller, decodable, (response) => {
       if (response.kind !== 'pong') caller.respond(response);
     });
     return true;

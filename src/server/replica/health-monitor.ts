@@ -6,6 +6,7 @@ import { assertNever } from '../../base/assert.js';
 import type { Millis, NodeId } from '../../base/env.js';
 import type { PeerProgress, Raft } from '../../raft/raft.js';
 import type { VoterResponse } from '../../raft/vote-rejections.js';
+import { longestFittingRoundTripMs } from '../config/round-trips.js';
 import { handshakeTimeoutMs } from '../peers/peers.js';
 import type { ReplicaContext } from './context.js';
 
@@ -33,8 +34,6 @@ const voteDescriptions: Readonly<Record<VoterResponse, string>> = {
 
 /** A sync is slow if it takes more than this fraction of the minimum election timeout. */
 const slowSyncTimeoutFraction = 0.2;
-/** A round trip is slow if it takes more than this fraction of the minimum election timeout. */
-const slowRttTimeoutFraction = 1 / 3;
 /** The minimum interval between reports of why there is no leader. */
 const reportIntervalMs = 5_000;
 
@@ -153,7 +152,7 @@ export class HealthMonitor {
     const { raft, config } = this.context;
     if (raft.role !== 'leader') return [];
     const hasHighLatency = ({ roundTripMs = 0 }: PeerProgress): boolean =>
-      roundTripMs > config.raft.electionTimeoutMsMin * slowRttTimeoutFraction;
+      roundTripMs > longestFittingRoundTripMs(config.raft.electionTimeoutMsMin);
     return raft
       .progress()
       .filter(hasHighLatency)

@@ -6,6 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import { kvLimits } from '../../kv/commands.js';
 import { formatLevels } from '../../kv/format-level.js';
 import { membersMax } from '../../server/config/node-config.js';
+import { priorityMax } from '../../server/config/priority.js';
 import { type StepKind, stepKindTable } from '../history/steps.js';
 import type { Consistency } from '../../wire/clients/consistency.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -80,6 +81,7 @@ const machineFields: FieldValidators<MachinePlan> = {
   startAtMs: validateNonNegative,
   snapshotLogEntriesMax: optionalValidator(integerRangeValidator(1, Number.MAX_SAFE_INTEGER)),
   formatLevelMax: optionalValidator(integerRangeValidator(formatLevels.min, futureFormatLevel)),
+  priority: optionalValidator(integerRangeValidator(0, priorityMax)),
 };
 
 const clientFields: FieldValidators<ClientPlan> = {

@@ -8,6 +8,7 @@ import { planFaults } from './families.js';
 import { withCountChecks, withEtcdOptions, withLeaseholders, withWatchers } from './extra-workloads.js';
 import { wallStartMs } from '../world/scheduler.js';
 import type { Knobs, MachinePlan, Plan } from './plan.js';
+import { withPriorities } from './priorities.js';
 import { withReadConsistency } from './read-levels.js';
 import { scenarioNodesMin, applyScenario } from './scenarios.js';
 import { withAttacker } from './attacker.js';
@@ -68,7 +69,8 @@ export function planOf(seed: number, options: PlanOptions = {}): Plan {
   const certified = withCertificates(new Prng(seed ^ 0xcececece), named);
   const varied = withEtcdOptions(new Prng(seed ^ 0x23792379), certified);
   const counted = withCountChecks(new Prng(seed ^ 0xc0c06b49), varied);
-  return withEarlyElections(new Prng(seed ^ 0xe0225132), counted);
+  const prioritized = withPriorities(new Prng(seed ^ 0x9a1071e5), counted);
+  return withEarlyElections(new Prng(seed ^ 0xe0225132), prioritized);
 }
 
 /** Whether the options leave the plan unconstrained, so that any feature may be added. */

@@ -56,6 +56,8 @@ export interface MachinePlan {
    * In a mixed-version run, the highest format level of its initial software. Set on all machines or on none.
    */
   readonly formatLevelMax?: number;
+  /** Its priority for leadership. Default 0. */
+  readonly priority?: number;
 }
 
 /** A transaction step. The client generates a unique element for each append or add. */

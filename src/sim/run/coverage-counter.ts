@@ -49,6 +49,7 @@ export class CoverageCounter {
   onEvent(event: NodeEvent, raft: Raft | undefined): void {
     const point = coveragePointFor(event);
     if (point !== undefined) this.countCoverage(point);
+    if (event.kind === 'handsOverForPriority') this.countCoverage('transfer for a priority');
     if (event.kind === 'historyTold' && event.caughtUp > 0) this.countCoverage('watch caught up');
     if (event.kind !== 'snapshotInstalling' || raft === undefined) return;
     if (raft.lastIndex > raft.commitIndex) this.countCoverage('snapshot over an uncommitted tail');
@@ -73,6 +74,7 @@ export class CoverageCounter {
       case 'etcdEndpoint':
       case 'spaceReport':
       case 'ping':
+      case 'priority':
       case 'stateHash':
       case 'storeProbe':
       case 'condition':

@@ -51,6 +51,7 @@ const coverageGroups = {
       seedShareMin: commonSeedShareMin,
       description: 'a leader transferred leadership because it was stopping or its disk was full',
     },
+    'transfer for a priority': { description: 'a leader began a transfer to a voter of higher priority' },
     'tolerated failure tested': {
       description: 'a voter was killed because the leader claimed to tolerate a failure, and writes resumed',
     },

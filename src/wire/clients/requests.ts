@@ -19,7 +19,14 @@ import {
   enumField,
   type FieldValues,
 } from '../fields.js';
-import { withFastPath, extendFrame, defineFrame, defineHelloFrame, type FrameValue } from '../frame.js';
+import {
+  withFastPath,
+  extendFrame,
+  extendFrameTwice,
+  defineFrame,
+  defineHelloFrame,
+  type FrameValue,
+} from '../frame.js';
 import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { accessNameField } from './access.js';
 import { consistencyField, readConsistency, writeConsistency } from './consistency.js';
@@ -112,10 +119,17 @@ const countFrame = defineFrame(5, 'count', { ...readRequestFields, ...rangeBound
 export type CountRequest = FrameValue<typeof countFrame>;
 
 /** Requests the node's local status, which needs no quorum. */
-const statusFrame = extendFrame(defineFrame(6, 'status', timedRequestFields), {
-  /** Requests this member's status instead. Only for a node whose hello has `relays`. */
-  nodeId,
-});
+const statusFrame = extendFrameTwice(
+  defineFrame(6, 'status', timedRequestFields),
+  {
+    /** Requests this member's status instead. Only for a node whose hello has `relays`. */
+    nodeId,
+  },
+  {
+    /** Also requests the `placement`. Only for a node whose hello has `probesVoters`. */
+    wantsPlacement: boolean,
+  },
+);
 export type StatusRequest = FrameValue<typeof statusFrame>;
 
 /**
@@ -320,4 +334,10 @@ export type ReadFrame = Extract<ClientFrame, FieldValues<typeof readRequestField
 
 export function isReadFrame(given: ClientFrame): given is ReadFrame {
   return 'consistency' in given;
+}
+
+/** The request without the fields that a node of release 0.3.0 or older cannot decode. It serves the rest of it. */
+export function forOlderRelease<T extends { readonly kind: string }>(frame: T): T {
+  if (frame.kind === 'members') return { ...frame, probes: undefined };
+  return frame.kind === 'status' ? { ...frame, wantsPlacement: undefined } : frame;
 }

@@ -47,7 +47,7 @@ import {
   userRow,
 } from './access.js';
 import { changeRecordRow, fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
-import { nodeHealthRow, nodeStatusRow } from './status.js';
+import { nodeHealthRow, nodePlacementRow, nodeStatusRow } from './status.js';
 
 const requestId = count;
 
@@ -88,7 +88,7 @@ const serverHelloFrame = defineHelloFrame(
     compactedRevision: optional(count),
     /** The node can relay requests to the leader: see the `relay` frame. */
     relays: optional(boolean),
-    /** The node accepts a `members` request with `probes`. */
+    /** The node accepts a `members` request with `probes`, and a `status` request with `wantsPlacement`. */
     probesVoters: optional(boolean),
   },
 );
@@ -209,10 +209,17 @@ export type RangeResponse = FrameValue<typeof rangeResponse>;
 const countResponse = defineFrame(7, 'counted', { requestId, revision: count, count });
 export type CountResponse = FrameValue<typeof countResponse>;
 
-const statusFrame = extendFrame(defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }), {
-  /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
-  health: nestedRowField(nodeHealthRow),
-});
+const statusFrame = extendFrameTwice(
+  defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }),
+  {
+    /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
+    health: nestedRowField(nodeHealthRow),
+  },
+  {
+    /** Sent only if the request has `wantsPlacement`. */
+    placement: nestedRowField(nodePlacementRow),
+  },
+);
 export type StatusResponse = FrameValue<typeof statusFrame>;
 
 const pongFrame = extendFrame(defineFrame(9, 'pong', { requestId }), {

@@ -126,3 +126,15 @@ const healthFields = {
 export type NodeHealth = FieldValues<typeof healthFields>;
 
 export const nodeHealthRow = defineRow('health', healthFields);
+
+const placementFields = {
+  /** The node's priority for leadership. */
+  priority: count,
+  /** Its round trips to the members that it is connected to. */
+  roundTrips: rowListField(defineRow('round trip', { nodeId, roundTripUs: count }), fieldLimits.membersMax),
+};
+
+/** Where a node stands among the members. */
+export type NodePlacement = FieldValues<typeof placementFields>;
+
+export const nodePlacementRow = defineRow('placement', placementFields);

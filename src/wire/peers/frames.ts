@@ -50,8 +50,8 @@ const peerHelloFrame = defineHelloFrame(
     /** The sender accepts the frames of `relay-frames.ts`. */
     relays: optional(boolean),
     /**
-     * The sender sends and accepts `condition`, `spaceReport`, `storeProbe` and `ping` frames, and accepts a relayed
-     * `members` request that asks for a probe of the voters.
+     * The sender sends and accepts `condition`, `spaceReport`, `storeProbe`, `ping` and `priority` frames, and accepts
+     * relayed requests with `probes` and `wantsPlacement`.
      */
     exchangesConditions: optional(boolean),
     /** The sender accepts a `snapshotCursor` with `windowBytes`. */
@@ -193,6 +193,19 @@ const etcdEndpointFrame = defineFrame(53, 'etcdEndpoint', {
 export type EtcdEndpointFrame = FrameValue<typeof etcdEndpointFrame>;
 export type EtcdEndpoint = Omit<EtcdEndpointFrame, 'kind'>;
 
+/**
+ * The sender's priority for leadership (server/members/preferred-leader.ts), repeated while it has one. It is sent only
+ * to a member whose hello has `exchangesConditions`.
+ */
+const priorityFrame = defineFrame(50, 'priority', {
+  priority: count,
+  /** How many other voters the sender is connected to. */
+  connectedVoterCount: count,
+  /** The sender is starting a transfer that an operator has requested, which priorities must not undo at once. */
+  isManualTransfer: boolean,
+});
+export type PriorityFrame = FrameValue<typeof priorityFrame>;
+
 /** A Raft message. On the wire it is a top-level frame, without this wrapper. */
 export interface PeerRaftFrame {
   readonly kind: 'raft';
@@ -209,6 +222,7 @@ export type PeerFrame =
   | ConditionFrame
   | SpaceReport
   | PingFrame
+  | PriorityFrame
   | StoreProbeFrame
   | EtcdEndpointFrame
   | SnapshotFrame
@@ -227,6 +241,7 @@ export const peerFrames = {
   condition: conditionFrame,
   spaceReport: spaceReportFrame,
   ping: pingFrame,
+  priority: priorityFrame,
   storeProbe: storeProbeFrame,
   etcdEndpoint: etcdEndpointFrame,
   ...snapshotFrames,

@@ -136,6 +136,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
     spaceReport: { kind: 'spaceReport', neededBytes: 1, wantedBytes: 1, compactedRevision: 0, isSettled: true },
     ping: { kind: 'ping', pingId: 1, isResponse: false },
     etcdEndpoint: { kind: 'etcdEndpoint', isEnabled: true, address: 'forged:2379' },
+    priority: { kind: 'priority', priority: 1_000, connectedVoterCount: 6, isManualTransfer: true },
     relayResponses: { kind: 'relayResponses', message: fakeProof },
   };
   const messages = forgedMessages(from, to, term).map((message): PeerFrame => ({ kind: 'raft', message }));

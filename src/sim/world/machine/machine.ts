@@ -364,6 +364,7 @@ export class Machine {
       stores: this.stores.attach(process),
       topics: this.context.topics,
       certificateClusterName: plan.knobs.certificates === true ? virtualClusterName : undefined,
+      priority: this.plan.priority,
       hashPassword: blockingHasher,
       formatSupport,
       version: 'simulated',
