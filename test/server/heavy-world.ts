@@ -73,6 +73,7 @@ export class HeavyWorld {
       scheduleFlush,
     });
     this.statuses = new StatusRequests({
+      placement: () => ({ priority: 0, roundTrips: [] }),
       health: () => ({}) as never,
       status: () => this.makeStatus(),
       scheduleFlush,

@@ -2,6 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { StatusRequests } from '../../src/server/api/status-requests.js';
+import { encodeClientMessages } from '../../src/wire/clients/request-codec.js';
+import { forOlderRelease } from '../../src/wire/clients/requests.js';
 import type { NodeHealth, NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeCaller } from './websocket-world.js';
 
@@ -11,6 +13,7 @@ function world() {
   const statuses = new StatusRequests({
     status: () => ({ pid: ++made }) as NodeStatus,
     health: () => ({ failuresTolerated: 1 }) as NodeHealth,
+    placement: () => ({ priority: 3, roundTrips: [] }),
     scheduleFlush: () => woken++,
   });
   return { statuses, made: () => made, woken: () => woken };
@@ -26,6 +29,24 @@ describe('the status', () => {
     statuses.flush();
     expect(current.responses).toMatchObject([{ health: { failuresTolerated: 1 } }]);
     expect(old.responses).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
+  });
+
+  test('carries the placement only if the request asks for it', () => {
+    const { statuses } = world();
+    const caller = new FakeCaller();
+    statuses.submit(caller, 1, true);
+    statuses.submit(caller, 2);
+    statuses.flush();
+    expect(caller.responses.map((response) => 'placement' in response)).toEqual([true, false]);
+  });
+
+  test('is requested from an older release in the encoding that it knows', () => {
+    for (const target of [{}, { nodeId: 'n2' }]) {
+      const old = { kind: 'status', requestId: 1, timeoutMs: 1_000, ...target } as const;
+      const current = { ...old, wantsPlacement: true };
+      expect(encodeClientMessages([forOlderRelease(current)])).toEqual(encodeClientMessages([old]));
+      expect(encodeClientMessages([current])).not.toEqual(encodeClientMessages([old]));
+    }
   });
 
   test('is computed once for all requests of a tick', () => {

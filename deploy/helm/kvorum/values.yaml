@@ -114,6 +114,15 @@ initialAccess:
   # secret too: joins and the upgrade check connect as that user.
   secretName: ''
 
+# The priorities for leadership by pod number, 0 to 1000. [1, 2] prefers pod 1, then pod 0. It needs image 0.4.0 or later.
+leaderPriorities: []
+
+# A NetworkPolicy that admits only the chart's own pods and these clients to the API.
+networkPolicy:
+  enabled: false
+  # Entries of an ingress rule's `from`, such as { podSelector: { matchLabels: { app: orders } } }. Prometheus is a client too.
+  clients: []
+
 # A PodMonitor for the Prometheus Operator.
 podMonitor:
   enabled: false
@@ -148,6 +157,9 @@ antiAffinity: required
 affinity: {}
 nodeSelector: {}
 tolerations: []
+# How the members are spread over zones (docs/operations/placement.md): "preferred", "required" or "none".
+zoneSpread: preferred
+# Replaces the constraint that zoneSpread creates.
 topologySpreadConstraints: []
 priorityClassName: ''
 podAnnotations: {}

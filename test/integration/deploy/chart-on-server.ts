@@ -15,6 +15,8 @@ const withOptions = {
   ipv6: true,
   tls: { enabled: false },
   antiAffinity: 'preferred',
+  leaderPriorities: [1, 2],
+  networkPolicy: { enabled: true, clients: [{ namespaceSelector: {} }] },
   imagePullSecrets: [{ name: 'registry' }],
   persistence: { storageClass: 'ssd' },
   nodeSelector: { disk: 'ssd' },

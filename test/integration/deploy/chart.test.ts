@@ -7,7 +7,7 @@ import { gibibyte, mebibyte } from '../../../src/base/settings.js';
 import { parseClusterConfig } from '../../../src/server/config/cluster-file.js';
 import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';
-import { chartPath, render, runHelm, statefulSetOf, template, type Manifest } from './chart.js';
+import { chartPath, offsiteValues, render, runHelm, statefulSetOf, template, type Manifest } from './chart.js';
 
 afterAll(cleanUpAll);
 
@@ -68,6 +68,50 @@ describeWithProgram('helm', 'the chart', (helm) => {
     const manifests = await render(helm, { restore, extraVolumes: [{ name: 'backups', emptyDir: {} }] });
     const args: unknown = expect.arrayContaining(['/mnt/restore/hourly', ...restore.extraArgs]);
     expect(statefulSetOf(manifests).template.spec).toMatchObject({ initContainers: [{ args }] });
+  });
+
+  test('spreads over zones without blocking a pod, unless the user asks for more or less', async () => {
+    const constraintsWith = async (values: object): Promise<unknown> =>
+      Reflect.get(statefulSetOf(await render(helm, values)).template.spec, 'topologySpreadConstraints');
+    const labelSelector = {
+      matchLabels: { 'app.kubernetes.io/name': 'kvorum', 'app.kubernetes.io/instance': 'kvorum' },
+    };
+    const zones = { topologyKey: 'topology.kubernetes.io/zone', maxSkew: 1, labelSelector };
+    expect(await constraintsWith({})).toEqual([{ ...zones, whenUnsatisfiable: 'ScheduleAnyway' }]);
+    expect(await constraintsWith({ zoneSpread: 'required' })).toEqual([
+      { ...zones, whenUnsatisfiable: 'DoNotSchedule' },
+    ]);
+    expect(await constraintsWith({ zoneSpread: 'none' })).toBeUndefined();
+    const topologySpreadConstraints = [{ topologyKey: 'rack', maxSkew: 2 }];
+    expect(await constraintsWith({ topologySpreadConstraints })).toEqual(topologySpreadConstraints);
+  });
+
+  test('gives priorities by pod number, and writes none for the other pods', async () => {
+    const manifests = await render(helm, { leaderPriorities: [0, 2] });
+    const file = manifests.find(({ kind }) => kind === 'ConfigMap')?.data?.['cluster.json'] ?? '';
+    expect(parseClusterConfig(JSON.parse(file), 'chart').priorityOf).toEqual(new Map([['kvorum-1', 2]]));
+    expect((await template(helm, { leaderPriorities: [1, 1, 1, 1] })).stderr).toContain('there are only 3 pods');
+  });
+
+  test('has a network policy that admits its own pods, and no other source that is not listed', async () => {
+    const [api, health] = ['api', 'health'].map((port) => ({ protocol: 'TCP', port }));
+    const closed = await render(helm, { networkPolicy: { enabled: true }, offsite: offsiteValues });
+    const podNames = [...JSON.stringify(closed).matchAll(/"app.kubernetes.io\/name":"([^"]+)"/g)].map(
+      ([, name]) => name,
+    );
+    const matchExpressions = [{ values: [...new Set(podNames)].sort() }];
+    const ownRules = [{ from: [{ podSelector: { matchExpressions } }], ports: [api] }, { ports: [health] }];
+    expect(specsOf(closed, 'NetworkPolicy')).toMatchObject([{ policyTypes: ['Ingress'], ingress: ownRules }]);
+    const clients = [{ podSelector: { matchLabels: { app: 'orders' } } }];
+    const open = await render(helm, {
+      networkPolicy: { enabled: true, clients },
+      settings: { etcd: { listen: ':2379' } },
+    });
+    expect(specsOf(open, 'NetworkPolicy')).toMatchObject([
+      { ingress: [...ownRules, { from: clients, ports: [api, { port: 2379 }] }] },
+    ]);
+    expect(specsOf(await render(helm), 'NetworkPolicy')).toEqual([]);
+    expect((await template(helm, { networkPolicy: { clients } })).stderr).toContain('restricts nothing');
   });
 
   test('gives the initial access from a secret to the node and to its restore', async () => {

@@ -47,9 +47,14 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{- define "kvorum.clusterFile" -}}
 {{- $members := list -}}
-{{- range $pod := splitList " " (include "kvorum.pods" .) -}}
+{{- $priorities := .Values.leaderPriorities | default list -}}
+{{- range $ordinal, $pod := splitList " " (include "kvorum.pods" .) -}}
 {{- $address := printf "%s.%s:%d" $pod (include "kvorum.domain" $) (int $.Values.ports.api) -}}
-{{- $members = append $members (dict "id" $pod "address" $address) -}}
+{{- $member := dict "id" $pod "address" $address -}}
+{{- if lt $ordinal (len $priorities) -}}
+{{- with index $priorities $ordinal }}{{ $_ := set $member "priority" (int .) }}{{ end -}}
+{{- end -}}
+{{- $members = append $members $member -}}
 {{- end -}}
 {{- $file := deepCopy (.Values.settings | default dict) -}}
 {{- $_ := set $file "name" (include "kvorum.clusterName" .) -}}

@@ -10,6 +10,16 @@
 {{- fail (printf "the name %q must be at most 52 lower-case letters, digits or hyphens, and start with a letter: choose another release name, or set fullnameOverride" $name) -}}
 {{- end -}}
 
+{{- $priorityCount := len (.Values.leaderPriorities | default list) -}}
+{{- if gt $priorityCount (int .Values.replicas) -}}
+{{- fail (printf "leaderPriorities has %d entries, but there are only %d pods: give at most one for each" $priorityCount (int .Values.replicas)) -}}
+{{- end -}}
+
+{{- $policy := .Values.networkPolicy | default dict -}}
+{{- if and $policy.clients (not $policy.enabled) -}}
+{{- fail "networkPolicy.clients restricts nothing with networkPolicy.enabled=false: enable the policy, or remove them" -}}
+{{- end -}}
+
 {{- if eq (int .Values.ports.api) (int .Values.ports.health) -}}
 {{- fail (printf "ports.api and ports.health are both %d: give them different ports" (int .Values.ports.api)) -}}
 {{- end -}}

@@ -33,8 +33,16 @@ spec:
     spec:
       {{- include "kvorum.podSettings" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      {{- with .Values.topologySpreadConstraints }}
-      topologySpreadConstraints: {{- toYaml . | nindent 8 }}
+      {{- $zoneSpread := .Values.zoneSpread | default "preferred" }}
+      {{- if .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- toYaml .Values.topologySpreadConstraints | nindent 8 }}
+      {{- else if ne $zoneSpread "none" }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ ternary "DoNotSchedule" "ScheduleAnyway" (eq $zoneSpread "required") }}
+          labelSelector:
+            matchLabels: {{- include "kvorum.selector" . | nindent 14 }}
       {{- end }}
       affinity:
         {{- if .Values.affinity }}
