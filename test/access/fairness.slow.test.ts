@@ -5,6 +5,8 @@ import { z } from 'zod';
 import { enginesMax } from '../../src/gateway/engine-pool.js';
 import { kitLimits } from '../../src/kit/common/limits.js';
 import { log } from '../../src/kit/index.js';
+// The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
+import '../../src/kit/internal.js';
 import { Authorizer } from '../../src/server/access/authorizer.js';
 import { backendOf, followerOf } from '../gateway/backends.js';
 import { EtcdNode, statusOf } from '../gateway/etcd/harness.js';

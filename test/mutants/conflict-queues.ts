@@ -8,7 +8,7 @@ const file = 'test/client/transact-contention.slow.test.ts';
 export const conflictQueueMutants: readonly Mutant[] = [
   {
     id: 'US1',
-    name: 'a nested transaction waits for a turn',
+    name: 'a nested transaction waits for a permit',
     test: { file, name: 'a nested transaction does not wait for the permit that the outer one holds' },
     edits: [{ file: queues, find: 'enclosingAttempt.getStore()?.isRunning === true', replace: 'false' }],
   },

@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
-import { TaskAdmin } from '../../../src/kit/task/admin.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
+// The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
+import { TaskAdmin, TaskKeys } from '../../../src/kit/internal.js';
 import { backendOf } from '../backends.js';
 import { HttpCaller } from './caller.js';
 
