@@ -103,7 +103,8 @@ test('headers that expand to 64 MB are not collected, and the connection stays u
 test('a client that never reads is no longer read, and is served again when it reads', () => {
   const peer = Peer.connect();
   let sent = 0;
-  for (; peer.connection.wantsInput; sent += 100) peer.send(...Array.from({ length: 100 }, () => ping()));
+  for (; peer.connection.wantsInput && sent < 5_000; sent += 100)
+    peer.send(...Array.from({ length: 100 }, () => ping()));
   expect(sent).toBeLessThan(5_000);
   expect(peer.connection.retainedBytes).toBeLessThan(131_072);
   expect([peer.read().length, peer.connection.wantsInput]).toEqual([sent, true]);
