@@ -51,7 +51,7 @@ const peerHelloFrame = defineHelloFrame(
     relays: optional(boolean),
     /**
      * The sender sends and accepts `condition`, `spaceReport`, `storeProbe`, `ping` and `priority` frames, and accepts
-     * relayed requests with `probes` and `wantsPlacement`.
+     * relayed requests that ask for a probe of the voters or have `wantsPlacement`.
      */
     exchangesConditions: optional(boolean),
     /** The sender accepts a `snapshotCursor` with `windowBytes`. */
