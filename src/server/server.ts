@@ -364,13 +364,12 @@ async function startInDirectory(
   for (const each of [node, otherClusters, scrubber, backups]) each?.start();
   jwtVerifier?.start(env.timers);
   const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
-  let stopping: Promise<void> | undefined;
   report({ kind: 'nodeStarted', address, listen: listenAddress, dataDirectory });
   return {
     address,
     listen: listenAddress,
     stopped,
-    stop: () => (stopping ??= stopNode(node, listeners, mounted, backups, stopped)),
+    stop: runOnce(() => stopNode(node, listeners, mounted, backups, stopped)),
     ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.reloadAndReport();
@@ -454,6 +453,11 @@ function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snaps
     status: () => node.status(),
     snapshotBytes: () => node.snapshotStats.bytesReceived,
   };
+}
+
+function runOnce(run: () => Promise<void>): () => Promise<void> {
+  let running: Promise<void> | undefined;
+  return () => (running ??= run());
 }
 
 async function stopNode(

@@ -2,7 +2,6 @@
 // and etcd APIs on those that are open. WebSockets are not drained, because their clients retry without duplicates.
 
 import { Server as TcpServer, type Socket } from 'node:net';
-import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
 import type { Millis } from '../base/env.js';
 import type { ApiMounts } from './api-mounts.js';
 import type { ProtocolSwitch } from './protocol-switch.js';
@@ -19,6 +18,9 @@ const recentMs: Millis = 2_000;
 /** The longest wait for a tick in which no connection arrives. */
 const acceptQueueWaitMsMax: Millis = 100;
 const pollMs: Millis = 10;
+
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pollMs));
 
 export class ConnectionDrain {
   private readonly apiMounts: ApiMounts;
@@ -54,7 +56,7 @@ export class ConnectionDrain {
     // Clients are asked to leave only now, so that their next connection is refused and cannot be reset.
     this.apiMounts.closeAfterResponses();
     onClosed();
-    while ((this.expectsRequest() || this.countBusy() > 0) && performance.now() < endMs) await sleep(pollMs);
+    while ((this.expectsRequest() || this.countBusy() > 0) && performance.now() < endMs) await nextPoll();
     return this.countBusy();
   }
 

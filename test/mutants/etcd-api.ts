@@ -18,7 +18,33 @@ const stepsTest = 'each step sees the state before the transaction and the earli
 const stalledStreamTest =
   'a stream reads nothing while its client stalls, and then continues at the revision of its start';
 
+const stopTestFile = 'test/e2e/graceful-stop.test.ts';
+
 export const etcdApiMutants: readonly Mutant[] = [
+  {
+    id: 'EGS1',
+    name: 'a node stops without waiting for the requests in flight',
+    edits: [{ file: 'server/server.ts', find: 'await network.drain(', replace: 'void network.drain(' }],
+    test: {
+      file: stopTestFile,
+      name: 'a rolling restart fails no write of gRPC, JSON or HTTP, and applies each one once',
+    },
+  },
+  {
+    id: 'EGS2',
+    name: 'a stop does not wait for uploads and large responses',
+    edits: [
+      {
+        file: 'transport/drain.ts',
+        find: 'http1Count + this.protocolSwitch.connections.size',
+        replace: '0 * http1Count',
+      },
+    ],
+    test: {
+      file: stopTestFile,
+      name: 'a stop ends what waits without end at once, and finishes uploads and large responses',
+    },
+  },
   ...mutantsOf('ERS', 'range-stream', [
     [
       'a range stream reads on while its client stalls',
