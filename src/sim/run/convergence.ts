@@ -19,6 +19,8 @@ export interface ConvergenceOptions {
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
   readonly canBeStableLeader: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
+  /** The transfers to a voter of higher priority so far. Each of them needs one election. */
+  readonly priorityTransferCount: () => number;
   readonly healedAtMs: number;
   readonly electionTimeoutMsMax: number;
 }
@@ -38,6 +40,7 @@ export class ConvergenceChecker {
   private hasSeenLeader = false;
   private finishedProbeCount = 0;
   private convergedTerm = 0;
+  private convergedPriorityTransferCount = 0;
   /** When the core first converged. */
   convergedAtUs: number | undefined;
 
@@ -69,7 +72,8 @@ export class ConvergenceChecker {
       return;
     }
     const term = this.highestTerm();
-    if (term !== this.convergedTerm) {
+    const neededElections = this.options.priorityTransferCount() - this.convergedPriorityTransferCount;
+    if (term < this.convergedTerm || term > this.convergedTerm + neededElections) {
       const message = `an unnecessary election after convergence: term ${term} after ${this.convergedTerm}`;
       violations.add('convergence', 'cluster', message);
     }
@@ -93,6 +97,7 @@ export class ConvergenceChecker {
     if (this.describeNonConvergence() !== undefined) return;
     this.convergedAtUs = scheduler.nowUs;
     this.convergedTerm = this.highestTerm();
+    this.convergedPriorityTransferCount = this.options.priorityTransferCount();
   }
 
   private checkDeadlines(): void {
@@ -148,6 +153,7 @@ export class ConvergenceChecker {
       return views.join(', ');
     }
     if (!this.options.canBeStableLeader(leader)) return `${leader.name} leads, but has a permanent fault`;
+    if (leader.node?.raft?.isTransferring === true) return `${leader.name} is transferring the leadership`;
     const changing = this.options.describePendingChange();
     if (changing !== undefined) return changing;
     const { raft: first, stateMachine: firstState } = leader.node ?? {};

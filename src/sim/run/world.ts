@@ -64,6 +64,8 @@ export class World {
   private readonly instrumentedRafts = new WeakSet<Raft>();
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   mayHaveLostCommits = false;
+  /** How many transfers to a voter of higher priority have begun. */
+  priorityTransferCount = 0;
   /** The messages sent during the current event. */
   private messagesSentInEvent: Message[] = [];
 
@@ -267,6 +269,7 @@ export class World {
       // be lost. A rollback that may lose entries suspends this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
+    if (event.kind === 'handsOverForPriority') this.priorityTransferCount++;
     if (event.kind === 'repairBegins') this.checkers.onRepairStarted(machine.nodeId);
     this.coverageCounter.onEvent(event, machine.node?.raft);
   }
