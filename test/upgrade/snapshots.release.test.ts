@@ -29,6 +29,6 @@ test.each([
   expect(member.events.filter(({ code }) => code === 'PROTOCOL')).toEqual([]);
   await untilAllCaughtUp(cluster, client);
   const { nodes } = await agreedStatus(client);
-  expect(nodes.filter(({ version }) => version === '0.3.0').map(({ nodeId }) => nodeId)).toEqual(oldNodes);
+  expect(nodes.filter(({ version }) => version === '0.3.0').map(({ id }) => id)).toEqual(oldNodes);
   expect(new Set(nodes.map(({ stateHash }) => stateHash)).size).toBe(1);
 });
