@@ -63,7 +63,9 @@ describe('kvorum dev', () => {
     await untilGone(pids);
 
     // The same data opens with a round trip between the nodes, at the same addresses.
-    const again = startCommand(['dev', '--data-dir', directory, '--round-trip', '60ms']);
+    const again = startCommand(['dev', '--data-dir', directory, '--round-trip', '60ms'], {
+      environment: { KVORUM_PRIORITY: '3' },
+    });
     const second = { command: again, endpoints: dev.endpoints };
     await untilReady(second);
     const { stdout } = await runCommand(['get', 'greeting', '--endpoints', dev.endpoints]);
@@ -75,6 +77,9 @@ describe('kvorum dev', () => {
     await client.put('far', 'away');
     expect(performance.now() - startMs).toBeGreaterThanOrEqual(60);
     expect((await client.members.list()).map(({ address }) => address).join()).toBe(dev.endpoints);
+    const { priority, roundTrips = [] } = (await client.status()).nodes.find(({ role }) => role === 'leader') ?? {};
+    expect(priority).toBe(3);
+    expect(Math.max(...roundTrips.map(({ durationMs }) => durationMs))).toBeGreaterThanOrEqual(60);
     const secondPids = await nodePids(second);
     again.child.kill('SIGTERM');
     expect((await again.result).code).toBe(0);

@@ -54,8 +54,9 @@ export const memberCommandMutants: readonly Mutant[] = [
     edits: [
       {
         file: transfers,
-        find: 'catchUpRound: this.beginCatchUpRound(nodeId) });',
-        replace: 'catchUpRound: this.beginCatchUpRound(nodeId) });\n    this.onPeerApplied(nodeId, raft.lastIndex);',
+        find: 'catchUpRound: this.beginCatchUpRound(transfer.targetId) });',
+        replace:
+          'catchUpRound: this.beginCatchUpRound(transfer.targetId) });\n    this.onPeerApplied(transfer.targetId, this.context.raft.lastIndex);',
       },
     ],
   },

@@ -1,12 +1,12 @@
 // The option `--round-trip` of `kvorum dev` and `kvorum chaos`.
 
-import { InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError, type Option } from 'commander';
 import { addedRoundTripMsMax } from '../../server/config/round-trips.js';
-import { parseMilliseconds } from '../terminal/options.js';
+import { durationOption, parseMilliseconds } from '../terminal/options.js';
 
 export function roundTripOption(): Option {
-  const description = `add this round trip between the nodes, but not to their clients: at most ${addedRoundTripMsMax}ms, such as 80ms`;
-  return new Option('--round-trip <time>', description).argParser(parseRoundTrip);
+  const description = `add a round trip of up to ${addedRoundTripMsMax}ms between the nodes, but not to their clients`;
+  return durationOption('--round-trip <time>', description).argParser(parseRoundTrip);
 }
 
 function parseRoundTrip(text: string): number {
