@@ -121,7 +121,7 @@ test('a malformed call gets its status without being dispatched, and the connect
     [encodeFrame('PutRequest', { value: Buffer.alloc(1_600_000) }), {}, /^3 etcdserver: request is too large$/],
     [request, { 'grpc-encoding': 'gzip' }, /^12 .*compress/],
     [request, { 'grpc-timeout': 'soon' }, /^13 .*grpc-timeout/],
-    [request, { ':path': '/etcdserverpb.KV/RangeStream' }, /^12 unknown method/],
+    [request, { ':path': '/etcdserverpb.KV/NoSuchMethod' }, /^12 unknown method/],
     [request, { origin: 'https://example.com' }, /^7 .*Origin/],
     [request, { 'content-type': 'text/plain' }, /^HTTP 415$/],
     [request, { padding: 'x'.repeat(30_000) }, /^8 .*metadata exceeds the limit of 16384 bytes$/],
