@@ -122,10 +122,15 @@ test('a member that has stopped serving does not get the leadership', async () =
 });
 
 test('a manual transfer stands for ten minutes', async () => {
-  await using c = await testCluster();
+  await using c = await testCluster({ nodes: 4 });
   const kv = c.client();
   const preferred = await preferFollower(c);
-  await kv.members.transfer(c.nodes.find((node) => node !== preferred && node !== c.leader) ?? '');
+  const [chosen = '', bystander = ''] = c.nodes.filter((node) => node !== preferred && node !== c.leader);
+  await kv.members.transfer(chosen);
+  // It also binds a later leader that had no part in it.
+  await c.advance(1_000);
+  machineOf(c, chosen).node?.stateIfServing?.replica['loop'].step({ kind: 'transferLeadership', to: bystander });
+  await untilLeads(c, bystander);
   expect((await untilLeads(c, preferred, 700_000)) / 60_000).toBeCloseTo(10, 1);
 });
 

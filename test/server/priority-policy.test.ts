@@ -12,12 +12,13 @@ class Leader {
   term = 1;
   nowMs = 0;
   isAvailable: (nodeId: string) => boolean = () => true;
+  countConnections: () => number = () => 2;
 
   /** Runs until a successor is chosen, and returns it with the seconds that have passed. */
   run(secondsMax: number): [string, number] | undefined {
     for (let seconds = 0; seconds <= secondsMax; seconds++, this.nowMs += 1_000) {
       for (const [nodeId, priority] of Object.entries(this.priorities)) {
-        this.policy.onAnnouncement(nodeId, { priority, connectedVoterCount: 2 }, this.nowMs);
+        this.policy.onAnnouncement(nodeId, { priority, connectedVoterCount: this.countConnections() }, this.nowMs);
       }
       const voters = ['n2', 'n3'].map((nodeId) => ({
         nodeId,
@@ -70,6 +71,12 @@ test('a member that fails every 20 s never takes over, and another that does so 
   leader.term++;
   leader.isAvailable = (nodeId) => nodeId !== 'n3' || leader.nowMs % 20_000 !== 0;
   expect(leader.run(1_000)).toEqual(['n2', 300]);
+});
+
+test('a member that reaches too few voters for a moment keeps its place, but does not take over meanwhile', () => {
+  const leader = new Leader();
+  leader.countConnections = () => ([10_000, 30_000].includes(leader.nowMs) ? 1 : 2);
+  expect(leader.run(100)).toEqual(['n2', 31]);
 });
 
 test('a priority that is no longer announced expires', () => {

@@ -35,6 +35,8 @@ export interface VoterState {
 
 interface VoterHistory {
   readonly isAvailable: boolean;
+  /** When the voter was last known to reach as many voters as this leader. */
+  readonly wellConnectedAtMs: Millis;
   /** Since when the voter could have taken over without interruption; `undefined` if it cannot now. */
   readonly fitSinceMs: Millis | undefined;
 }
@@ -101,19 +103,23 @@ export class PriorityPolicy {
       voters.map(({ nodeId, isAvailable, isShortOfSpace }) => {
         // A leader with fewer connections would tolerate fewer failures, or have no majority at all.
         const isWellConnected = (this.announcementOf(nodeId, nowMs)?.connectedVoterCount ?? 0) >= availableCount;
-        const isFit = isAvailable && !isShortOfSpace && isWellConnected;
-        return [nodeId, { isAvailable, fitSinceMs: isFit ? (before.get(nodeId)?.fitSinceMs ?? nowMs) : undefined }];
+        const { fitSinceMs = nowMs, wellConnectedAtMs: earlierMs = -Infinity } = before.get(nodeId) ?? {};
+        const wellConnectedAtMs = isWellConnected ? nowMs : earlierMs;
+        // The leader sees a third voter return before the next announcement counts it, which must not restart the wait.
+        const isFit = isAvailable && !isShortOfSpace && nowMs - wellConnectedAtMs <= this.announcementLifetimeMs;
+        return [nodeId, { isAvailable, wellConnectedAtMs, fitSinceMs: isFit ? fitSinceMs : undefined }];
       }),
     );
   }
 
-  /** The voter that should lead in place of this leader, according to the last call of `observe`. */
+  /** The voter that should lead in place of this leader, according to a call of `observe` at the same time. */
   chooseSuccessor(ownPriority: number, nowMs: Millis): NodeId | undefined {
     if (nowMs < this.pausedUntilMs) return undefined;
     // A rollout restarts one member after another. The leadership moves once, after the last of them.
     const isCalm = nowMs - this.lastUnrestMs >= this.settleMs;
     let best: { readonly nodeId?: NodeId; readonly priority: number } = { priority: ownPriority };
-    for (const [nodeId, { fitSinceMs = Infinity }] of this.historyByVoter) {
+    for (const [nodeId, { wellConnectedAtMs, fitSinceMs = Infinity }] of this.historyByVoter) {
+      if (wellConnectedAtMs < nowMs) continue;
       const priority = this.announcementOf(nodeId, nowMs)?.priority ?? 0;
       const backOffFactor = Math.min(2 ** (this.countFailures(nodeId, nowMs) - 1), backOffFactorMax);
       const waitMs = this.settleMs * Math.max(backOffFactor, isCalm ? 1 : unrestFactorMax);
