@@ -25,6 +25,11 @@ export interface BackupHeader extends SavedState {
   readonly currentOnly: boolean;
   /** When the store was read, in Unix milliseconds by that machine's clock. */
   readonly savedMs: number;
+  /**
+   * When the backup was requested, by the same clock. It holds every write that was acknowledged before then. Absent in
+   * backups from a data directory, and in those of releases before 0.4.0.
+   */
+  readonly historyEndMs?: number;
   /** Present only if the backup was salvaged from a corrupt data directory and may be incomplete. */
   readonly salvage?: SalvageSummary;
 }
@@ -66,6 +71,7 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   clusterTimeMs: isCount,
   wallTimeMs: isCount,
   historyStartMs: (value) => value === undefined || isCount(value),
+  historyEndMs: (value) => value === undefined || isCount(value),
   savedMs: isCount,
   contentHash: (value) => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value),
   supersededBytes: isCount,

@@ -58,6 +58,15 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [{ file: writer, find: 'pastRevision - (pastRevision % revisionBumpUnit)', replace: 'pastRevision' }],
   },
   {
+    id: 'BRp4',
+    name: 'a backup claims to cover the time in which its node was catching up',
+    test: {
+      file: 'test/server/backups.test.ts',
+      name: 'does not cover the time in which it waited, because it may lack the writes of that time',
+    },
+    edits: [{ file: 'server/backup/periods.ts', find: 'header.historyEndMs ?? ', replace: '' }],
+  },
+  {
     id: 'BR1b',
     name: 'a second restore reuses the revisions of the first',
     test: saved('has higher revisions than any written after an earlier restore of any backup'),

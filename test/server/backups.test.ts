@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { Backups } from '../../src/server/backup/backups.js';
+import { backupPeriod } from '../../src/server/backup/periods.js';
 import type { StreamSink, StreamSource } from '../../src/server/api/streams.js';
 import { encodeBackupRequest } from '../../src/wire/clients/backups.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
@@ -117,6 +118,21 @@ describe('an online backup', () => {
     world.bench.run(put('c', '1'));
     readAll(world, reader);
     expect([reader.ending, keysOf(reader)]).toEqual(['OK', ['a', 'b']]);
+  });
+
+  test('does not cover the time in which it waited, because it may lack the writes of that time', () => {
+    const world = new World();
+    world.bench.nowMs = 0;
+    world.bench.run(put('a', '1'));
+    world.write();
+    world.time.run(1_000);
+    const requestedMs = world.time.clock.wallMs();
+    const reader = world.open();
+    world.time.run(5_000);
+    world.confirm();
+    readAll(world, reader);
+    const [first] = partsOf(Buffer.concat(reader.frames));
+    expect(first?.kind === 'header' && backupPeriod(first.header).endMs).toBe(requestedMs);
   });
 
   test('reads ahead of its reader only by a bounded amount', () => {

@@ -92,6 +92,8 @@ class OpenBackup implements StreamSource {
   private readonly sink: StreamSink;
   private readonly onClosed: () => void;
   private readonly encoder = new BackupEncoder();
+  /** The read barrier covers the writes up to this time. A node that lags reads its store much later. */
+  private readonly requestedMs: number;
   private cancelReadBarrier: () => void = () => undefined;
   /** The index that must be durable before the store is read. Set only while the backup waits for it. */
   private awaitedDurableIndex: number | undefined;
@@ -114,6 +116,7 @@ class OpenBackup implements StreamSource {
     this.options = options;
     this.sink = out;
     this.onClosed = closed;
+    this.requestedMs = Math.floor(context.env.clock.wallMs());
   }
 
   /** Starts reading once the store contains everything committed before this call. */
@@ -170,7 +173,7 @@ class OpenBackup implements StreamSource {
     const { currentOnly, clusterName } = this.options;
     const { clusterId, earlierIds = [] } = bootstrap;
     // A member's store contains only committed entries.
-    const source = { source: 'member', commitIndex: state.index } as const;
+    const source = { source: 'member', commitIndex: state.index, historyEndMs: this.requestedMs } as const;
     const savedMs = Math.round(env.clock.wallMs());
     return { clusterId, earlierIds, clusterName, nodeId, ...source, ...state, currentOnly, savedMs };
   }

@@ -17,9 +17,9 @@ export function needsRevisionTimes({ historyStartMs, currentOnly }: BackupHeader
 
 export function backupPeriod(header: BackupHeader, times: readonly RevisionTime[] = []): Period {
   const startMs = header.historyStartMs ?? new RevisionTimeline(header, times).startMs;
-  // A running member was up to date when it was read. A stopped node may have missed any write after its last entry.
-  const endMs = Math.max(header.wallTimeMs + 1, header.source === 'member' ? header.savedMs : 0);
-  return { startMs, endMs };
+  // A running member has every write that preceded the request. A stopped node may have missed any after its last entry.
+  const upToDateMs = header.source === 'member' ? (header.historyEndMs ?? header.savedMs) : 0;
+  return { startMs, endMs: Math.max(header.wallTimeMs + 1, upToDateMs) };
 }
 
 /** Joins the periods that overlap or touch. The result is ascending. */

@@ -7,6 +7,7 @@ import type { BackupSchedule } from '../config/backup.js';
 import type { NodeEvent } from '../events.js';
 import type { BackupDirectory, YieldPoint, StoredBackup } from './backup-directory.js';
 import type { BackupOrigin } from './encrypted-file.js';
+import { backupPeriod } from './periods.js';
 
 type BackupDestination = Pick<BackupDirectory, 'findNewest' | 'save' | 'prune'>;
 
@@ -64,6 +65,8 @@ export class BackupScheduler {
   private intervalStartMs: Millis;
   /** The uncovered time before each kept backup but the oldest. */
   private readonly gapsMs: Millis[] = [];
+  /** Where the period of the last backup that this process saved ends, in Unix milliseconds. */
+  private coveredUntilMs: number | undefined;
   private lastFailure: string | undefined;
   private retryDelayMs = retryMsMin;
   private isStopped = false;
@@ -180,8 +183,10 @@ export class BackupScheduler {
     };
   }
 
-  private recordGapBefore({ header: { historyStartMs = 0 } }: StoredBackup): void {
-    this.gapsMs.push(Math.max(0, historyStartMs - 1 - (this.lastSavedMs ?? Infinity)));
+  private recordGapBefore({ header }: StoredBackup): void {
+    const { historyStartMs = 0 } = header;
+    this.gapsMs.push(Math.max(0, historyStartMs - 1 - (this.coveredUntilMs ?? this.lastSavedMs ?? Infinity)));
+    this.coveredUntilMs = backupPeriod(header).endMs;
     if (this.gapsMs.length >= this.options.schedule.keep) this.gapsMs.shift();
   }
 
