@@ -1,6 +1,6 @@
 // Choosing the backup for a moment, refusing moments that no backup holds, and reading keys from a backup.
 
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
@@ -8,6 +8,7 @@ import { buffer } from 'node:stream/consumers';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encryptBackup } from '../../src/backup/encryption.js';
+import { BlockSpool } from '../../src/backup/block-spool.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import { coverageLines, gapsBefore } from '../../src/cli/backups/coverage.js';
 import { readBackupSummary } from '../../src/server/backup/catalog.js';
@@ -56,15 +57,16 @@ function directoryOf(files: Record<string, Uint8Array | string | undefined>): st
   return directory;
 }
 
-/** Returns the chosen file and its plan. A refusal must leave no data directory. */
+/** Returns the chosen file and its plan. A refusal must leave none of the directories that it created. */
 async function choose(path: string, options: RestoreSourceOptions) {
-  const dataDirectory = join(mkdtempSync(join(root, 'n')), 'data');
+  const parent = mkdtempSync(join(root, 'n'));
+  const dataDirectory = join(parent, 'new', 'parents', 'data');
   try {
     const source = await openBackupToRestore([path], dataDirectory, signal, options);
     await source.backup.close();
     return { file: basename(source.path), ...source.plan };
   } catch (error) {
-    expect(existsSync(dataDirectory)).toBe(false);
+    expect(readdirSync(parent)).toEqual([]);
     throw error;
   }
 }
@@ -155,6 +157,15 @@ test("a stopped node's backup ends at its last entry, and a salvaged one needs c
   const directory = directoryOf({ ...history, '10.backup': salvaged['10.backup'] });
   expect(await choose(directory, { revision: 9 })).toMatchObject({ file: '20.backup' });
   await expect(choose(directory, { revision: 2 })).rejects.toThrow('--accept-data-loss');
+});
+
+test('a restore verifies in its data directory, because TMPDIR may be read-only', async () => {
+  const close = vi.spyOn(BlockSpool.prototype, 'close');
+  onTestFinished(() => close.mockRestore());
+  const dataDirectory = directoryOf({});
+  const { backup } = await openBackupToRestore([directoryOf(history)], dataDirectory, signal, { revision: 5 });
+  await backup.close();
+  expect(close.mock.contexts).toMatchObject([{ options: { directory: dataDirectory } }]);
 });
 
 test('encrypted backups need their key', async () => {

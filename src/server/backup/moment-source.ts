@@ -25,6 +25,8 @@ export interface MomentOptions extends BackupFileOptions {
   readonly time?: string | undefined;
   /** The name of a cluster, or the start of its id. */
   readonly sourceCluster?: string | undefined;
+  /** Where the verification of a large backup keeps its temporary file. Default: `TMPDIR`. */
+  readonly scratchDirectory?: string | undefined;
   /** Receives a message for each file that is skipped because it is unusable. */
   readonly warn?: (message: string) => void;
 }
@@ -119,10 +121,10 @@ async function openVerified(
   { file: path }: CatalogEntry,
   moment: Moment,
   signal: AbortSignal,
-  { identities = [], acceptDataLoss }: MomentOptions,
+  { identities = [], acceptDataLoss, scratchDirectory }: MomentOptions,
 ): Promise<Omit<BackupAtMoment, 'newestRevision'>> {
   const file = await openUnverifiedFile(path, signal, identities);
-  const verifier = new BackupVerifier({ checksFormatLevel: true });
+  const verifier = new BackupVerifier({ directory: scratchDirectory, checksFormatLevel: true });
   try {
     for await (const chunk of file) await verifier.push(chunk);
     const header = verifier.end();

@@ -1,6 +1,7 @@
 // Opens what a restore was asked for, a whole backup or a past moment, and rejects bad input before a store is created.
 
 import { existsSync, rmdirSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
 import { restoreRevisionOffset } from '../../kv/backup/revision-offset.js';
 import type { RestorePlan } from '../../kv/backup/types.js';
 import { fitsShortRevisions } from '../../kv/revision-gaps.js';
@@ -36,18 +37,36 @@ export async function openBackupToRestore(
   signal: AbortSignal,
   options: RestoreSourceOptions = {},
 ): Promise<RestoreSource> {
-  const isNewDirectory = !existsSync(dataDirectory);
-  if (isNewDirectory) makePrivateDirectory(dataDirectory, () => undefined);
+  const newDirectories = missingDirectories(dataDirectory);
+  if (newDirectories.length > 0) makePrivateDirectory(dataDirectory, () => undefined);
   const disk = new NodeDisk(dataDirectory);
   const isNewMarker = markRestore(disk);
   try {
-    return await openSource(paths, signal, options);
+    // In a container, the data directory may be the only writable one.
+    return await openSource(paths, signal, { ...options, scratchDirectory: dataDirectory });
   } catch (error) {
     if (isNewMarker && !signal.aborted) {
       unmarkRestore(disk);
-      if (isNewDirectory) rmdirSync(dataDirectory);
+      removeEmptyDirectories(newDirectories);
     }
     throw error;
+  }
+}
+
+/** The directory and its parents, as far as they do not exist, innermost first. */
+function missingDirectories(directory: string): string[] {
+  const missing: string[] = [];
+  for (let path = resolve(directory); !existsSync(path) && path !== dirname(path); path = dirname(path)) {
+    missing.push(path);
+  }
+  return missing;
+}
+
+function removeEmptyDirectories(directories: readonly string[]): void {
+  try {
+    for (const directory of directories) rmdirSync(directory);
+  } catch {
+    // Another node has put its own data directory there in the meantime.
   }
 }
 
