@@ -49,6 +49,9 @@ test('a deleted prefix comes back into the running cluster, or with a cluster re
   expect((await kvorum(exportKeys)).stderr).toContain(
     `revision ${revision} in ${join('backups', 'a.backup')}, written`,
   );
+  const misnamed = await kvorum(['export', 'users.ndjson.age']);
+  expect([misnamed.code, existsSync(join(cwd, 'users.ndjson.age'))]).toEqual([2, false]);
+  expect(misnamed.stderr).toContain('would not be encrypted');
   expect((await kvorum(importKeys)).code).toBe(0);
   const values = async (from: typeof client): Promise<string[]> =>
     (await from.range({ prefix: 'users/' }).all()).map((entry) => entry.text());

@@ -54,6 +54,14 @@ export function warnIfNamedAsEncrypted(file: string): void {
   if (hasAgeExtension(file)) printMessage(`warning: ${file} is not encrypted, although its name ends with .age`);
 }
 
+/** Throws `UsageError` if the name of an export promises encryption. */
+export function checkExportName(file: string | undefined): void {
+  if (file === undefined || !hasAgeExtension(file)) return;
+  throw new UsageError(
+    `${file} would not be encrypted, although its name ends with .age: an export is plain text, so choose another name, or omit the file and pipe the output to age`,
+  );
+}
+
 function hasAgeExtension(file: string): boolean {
   return file.toLowerCase().endsWith('.age');
 }

@@ -51,6 +51,7 @@ function addExportCommand(program: Command): void {
     .action(async (file: string | undefined, flags: ExportFlags) => {
       const { fromBackup, revision, leased = false, json = false, timeout: timeoutMs } = flags;
       const range = rangeFromFlags(flags);
+      (await import('../backups/keys.js')).checkExportName(file);
       if (fromBackup !== undefined) {
         const { exportFromBackup } = await import('../backups/export-backup.js');
         const output = { includesLeased: leased, file, json };

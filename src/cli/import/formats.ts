@@ -25,7 +25,7 @@ export function formatFromName(file: string): ImportFormat | undefined {
 
 /** Extensions of formats that `import` does not read either. */
 const otherExtensionPattern =
-  /^\.(?:toml|ini|properties|xml|xlsx?|ods|sql|sqlite|db|gz|tgz|zst|xz|bz2|zip|tar|age|backup)$/;
+  /^\.(?:toml|ini|properties|xml|xlsx?|ods|sql|sqlite|db|gz|tgz|zst|xz|bz2|zip|tar|backup)$/;
 
 /** Whether a reader would expect something other than JSON lines in a file of this name. */
 export function suggestsOtherThanExport(file: string): boolean {
