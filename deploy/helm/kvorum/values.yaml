@@ -89,7 +89,8 @@ offsite:
   recipients: []
   # A secret with the key `rclone.conf`. It is mounted at /etc/kvorum/rclone, with any other keys that it has.
   rcloneSecret: ''
-  # The image from which rclone and the public CAs are copied.
+  # The image from which rclone and the public CAs are copied. As in rclone's own image, it must have `cp`, a static
+  # /usr/local/bin/rclone and /etc/ssl/certs/ca-certificates.crt.
   rcloneImage: rclone/rclone:1.73.3
   # The secret with the job's user certificate. Default: <name>-client-tls.
   tlsSecret: ''
