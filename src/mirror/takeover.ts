@@ -28,13 +28,8 @@ export async function takeOver(target: Kvorum, signal: AbortSignal, shortRevisio
   if (record.partial !== undefined) {
     warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
   }
-  const notRaised = await bumpRevisionOrWarn(
-    target,
-    record.raiseTo ?? takeoverRevision(record.revision, shortRevisions),
-    {
-      signal,
-    },
-  );
+  const revision = record.raiseTo ?? takeoverRevision(record.revision, shortRevisions);
+  const notRaised = await bumpRevisionOrWarn(target, revision, { signal });
   if (notRaised !== undefined) warnings.push(notRaised);
   return { record, warnings };
 }

@@ -256,10 +256,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   } finally {
     await source?.backup.close();
   }
-  const { listen, address } = server;
-  const where = listen === address ? address : `${listen}, advertised as ${address}`;
-  const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
-  process.stdout.write(`${escapeControls(text)}\n`);
+  reportListening(name, dataDirectory, server);
   if (source !== undefined) await reportRestore(name, source);
   void superviseJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
@@ -267,6 +264,12 @@ async function runStart(flags: StartFlags): Promise<void> {
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await flushAndExit(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal), exitDespiteFileCalls);
+}
+
+function reportListening(name: string, dataDirectory: string, { listen, address }: RunningServer): void {
+  const where = listen === address ? address : `${listen}, advertised as ${address}`;
+  const text = `kvorum ${name} listens on ${where}, data in ${dataDirectory}, process ${process.pid}`;
+  process.stdout.write(`${escapeControls(text)}\n`);
 }
 
 async function reportRestore(name: string, source: RestoreSource): Promise<void> {
