@@ -42,7 +42,7 @@ const { values, positionals } = parseArgs({
 
 const roundCount = Number(values.rounds);
 const rateKeys = 1_000;
-const rateGoals: Readonly<Record<string, string>> = { put: '>= 1', get: '>= 0.8' };
+const rateGoals: Readonly<Record<string, string>> = { put: '>= 1.1', get: '>= 1.1' };
 /** V8 optimizes by the number of calls, not by time. */
 const warmUp: Limits = { operationsMax: 40_000, seconds: 12 };
 const failoverSeconds = 3;
