@@ -153,7 +153,7 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E2h',
     name: 'candidates on slow disks retry within the ordinary range of election timeouts',
-    test: { file: 'test/sim/regressions.slow.test.ts', name: 'the vote split in every term (seed 8302059)' },
+    test: { file: 'test/raft/slow-disk-elections.test.ts', name: 'while the candidate waits for votes' },
     edits: [{ file: roles, find: '  return missingMs > 0 ?', replace: '  return missingMs > 1e9 ?' }],
   },
   {
@@ -261,7 +261,10 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E6d',
     name: 'the member with the longest log does not ask again',
-    test: { file: 'test/raft/rivals.test.ts', name: 'the member with the longest log asks again' },
+    test: {
+      file: 'test/raft/rivals.test.ts',
+      name: 'asks again when the one that rejected it has lost the leader too',
+    },
     edits: [
       {
         file: 'raft/election.ts',
@@ -273,7 +276,10 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E6e',
     name: "a dead leader's last messages cancel the early election",
-    test: { file: 'test/sim/failover.slow.test.ts', name: 'every failover of seed 17 ends within its limit' },
+    test: {
+      file: 'test/sim/failover.slow.test.ts',
+      name: 'the last messages of a dead leader do not cancel the early election',
+    },
     edits: [
       {
         file: 'server/replica/replica.ts',

@@ -30,7 +30,8 @@ const earlyLogCompactionSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, 
 
 /** Each scenario with the percentage of seeds that use it. */
 const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scenario]>> = {
-  installs: [8, crashDuringInstall],
+  installs: [7, crashDuringInstall],
+  regions: [1, failoversBetweenRegions],
   overtaken: [4, logOvertakesSnapshot],
   longTail: [4, longUncommittedTail],
   forgotten: [6, lostLogOrStore],
@@ -47,7 +48,6 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   otherStates: [1, divergedStateMachines],
   churn: [8, membershipChurn],
   verdicts: [2, faultsUnderVerdicts],
-  regions: [2, failoversBetweenRegions],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);
