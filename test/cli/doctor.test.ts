@@ -123,6 +123,15 @@ test.each<[string, Changes, RegExp[]]>([
   ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
   ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
+  [
+    'a hung disk that lets no test write commit',
+    {
+      metrics: { ...syncs(1e6, 1_000), kvorum_storage_call_pending_seconds: 12 },
+      rest: { writeProbe: { writeCount: 0 } },
+    },
+    [/^critical fsync n1 a storage call has not finished for 12.* Restart no other voter/],
+  ],
+  ['a storage call in progress', { metrics: { kvorum_storage_call_pending_seconds: 0.8 } }, []],
   ['an idle cluster without a probe', { metrics: syncs(1e6, 1_000), rest: { writeProbe: { writeCount: 0 } } }, []],
   ['a store below its warning', { node: quotaWith(79) }, []],
   ['one sync without a probe', { metrics: syncs(1e6 + 1, 1_000.2, 1), rest: { writeProbe: { writeCount: 0 } } }, []],

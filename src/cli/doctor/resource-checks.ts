@@ -26,6 +26,10 @@ const slowSyncMs = 100;
 const fsyncSamplesWithoutProbeMin = 5;
 const slowDiskAdvice =
   'Check the disk with iostat -x 1 and the CPU with top. Move other I/O off the disk, or move the data directory to an SSD of its own.';
+/** The default of `raft.diskHungMs`. */
+const hungCallMs = 5_000;
+const hungDiskAdvice =
+  "Restart no other voter. Check the volume with dmesg. If it does not recover, restart the node's machine or replace the node.";
 const cpuStarvationAdvice =
   'Check CPU usage with top, and look for CPU limits, steal time, swapping and expensive requests. If fsync stays slow once the delay is low, check the disk with iostat -x 1.';
 
@@ -59,6 +63,12 @@ function describeCpuStarvation(metrics: MetricSamples, syncMs: number): string |
 export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResult {
   return checkEachNode(nodes, ({ metrics, initialMetrics, state }) => {
     if (metrics === undefined) return undefined;
+    // The histogram has only the syncs that ended, and a hung disk can also keep the test writes from committing.
+    const pendingMs = 1_000 * (metrics.value('kvorum_storage_call_pending_seconds') ?? 0);
+    if (pendingMs > hungCallMs) {
+      const message = `a storage call has not finished for ${formatDuration(pendingMs)}`;
+      return { measurement: 'hung', problems: [criticalProblem(message, hungDiskAdvice)] };
+    }
     const recent = fsyncStatsBetween(metrics, initialMetrics);
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && writeProbe.writeCount > 1 && state === 'running') {
