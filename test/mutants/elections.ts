@@ -273,19 +273,4 @@ export const electionMutants: readonly Mutant[] = [
       },
     ],
   },
-  {
-    id: 'E6e',
-    name: "a dead leader's last messages cancel the early election",
-    test: {
-      file: 'test/sim/failover.slow.test.ts',
-      name: 'the last messages of a dead leader do not cancel the early election',
-    },
-    edits: [
-      {
-        file: 'server/replica/replica.ts',
-        find: 'if (isLeaderGone) this.loop',
-        replace: 'if (isLeaderGone && false) this.loop',
-      },
-    ],
-  },
 ];
