@@ -14,7 +14,7 @@ import { coverageLines, gapsBefore } from '../../src/cli/backups/coverage.js';
 import { readBackupSummary } from '../../src/server/backup/catalog.js';
 import { readKeysAtRevision, type KeysQuery, type SavedEntry } from '../../src/server/backup/keys-at-revision.js';
 import { openBackupAtMoment } from '../../src/server/backup/moment-source.js';
-import { parseZonedTime } from '../../src/server/backup/periods.js';
+import { backupPeriod, parseZonedTime } from '../../src/server/backup/periods.js';
 import { openBackupToRestore, type RestoreSourceOptions } from '../../src/server/backup/restore-source.js';
 import { backupOf, header } from '../backup/samples.js';
 import { unpackFixture } from '../compat/fixtures.js';
@@ -71,6 +71,16 @@ async function choose(path: string, options: RestoreSourceOptions) {
   }
 }
 
+test('a backup from before the first write covers no earlier time, and no gap follows it', () => {
+  const empty = { ...header, revision: 0, compactedRevision: 0, wallTimeMs: 0, historyStartMs: 1, savedMs: 30_000 };
+  expect(backupPeriod(empty)).toEqual({ startMs: 30_000, endMs: 30_000 });
+  const next = { ...empty, revision: 5, wallTimeMs: 80_000, historyStartMs: 60_001, savedMs: 90_000 };
+  const backups = [empty, next].map((saved) => {
+    return { file: 'f', sizeBytes: 0, totals: undefined, header: saved, period: backupPeriod(saved) };
+  });
+  expect(gapsBefore(backups)).toEqual([undefined, undefined]);
+});
+
 const periods = `from 1970-01-01T00:01:00.001Z to ${at(20.5)}, from 1970-01-01T00:25:00.001Z to ${at(30.5)}`;
 
 describe.each([
@@ -94,7 +104,7 @@ describe.each([
   test.each([
     [{ time: at(0.5) }, 'no backup covers 1970-01-01T00:00:30.000Z'],
     [{ time: at(22) }, 'no backup covers'],
-    [{ time: at(31) }, 'no backup covers'],
+    [{ time: at(31) }, 'after the newest one: if the cluster still runs, use kvorum undo'],
     [{ revision: 23 }, 'no backup covers revision 23'],
     [{ revision: 31 }, 'no backup covers revision 31'],
     [{ time: '1970-01-01T00:05:00' }, 'with a zone'],

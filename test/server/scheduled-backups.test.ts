@@ -226,15 +226,19 @@ describe('the scheduler', () => {
 
   test('a gap in history between two backups is counted for as long as both are kept', async () => {
     const { scheduler, disk, pass, time } = schedulerOf(930_000);
-    let historyMs = 60_000;
+    let [historyMs, compactedRevision] = [60_000, 1];
     disk.save = () =>
       Promise.resolve({
         file: 'f',
-        header: { ...header, savedMs: time.nowMs, historyStartMs: time.nowMs - historyMs },
+        header: { ...header, compactedRevision, savedMs: time.nowMs, historyStartMs: time.nowMs - historyMs },
       });
     await pass(31);
     expect(scheduler.stats.gapMs).toBeCloseTo(40_000, -4);
     historyMs = 125_000;
+    await pass(102);
+    expect(scheduler.stats.gapMs).toBe(0);
+    // This history begins with the cluster's first write.
+    [historyMs, compactedRevision] = [10_000, 0];
     await pass(102);
     expect(scheduler.stats.gapMs).toBe(0);
   });

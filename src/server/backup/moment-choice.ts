@@ -47,6 +47,12 @@ function covers({ header, period }: CatalogEntry, moment: Moment): boolean {
   return period.startMs <= moment.timeMs && moment.timeMs <= period.endMs;
 }
 
+export function isAfterAll(backups: readonly CatalogEntry[], moment: Moment): boolean {
+  return backups.every(({ header, period }) =>
+    'revision' in moment ? header.revision < moment.revision : period !== undefined && period.endMs < moment.timeMs,
+  );
+}
+
 export function describeMoment(moment: Moment): string {
   return 'revision' in moment ? `revision ${moment.revision}` : formatTime(moment.timeMs);
 }

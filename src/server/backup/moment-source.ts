@@ -11,6 +11,7 @@ import { openUnverifiedFile, unreadableFileHandler, type BackupFile, type Backup
 import {
   backupsCovering,
   describeMoment,
+  isAfterAll,
   refusalError,
   selectCluster,
   type CatalogEntry,
@@ -68,7 +69,10 @@ export async function openBackupAtMoment(
       options.warn?.(`${error.message}; trying another backup`);
     }
   }
-  throw refusalError(`no backup covers ${describeMoment(moment)}`, backups);
+  const advice = isAfterAll(backups, moment)
+    ? ', which is after the newest one: if the cluster still runs, use kvorum undo or save a new backup'
+    : '';
+  throw refusalError(`no backup covers ${describeMoment(moment)}${advice}`, backups);
 }
 
 export async function isOneFile([path, ...others]: readonly string[]): Promise<boolean> {

@@ -19,7 +19,9 @@ export function backupPeriod(header: BackupHeader, times: readonly RevisionTime[
   const startMs = header.historyStartMs ?? new RevisionTimeline(header, times).startMs;
   // A running member has every write that preceded the request. A stopped node may have missed any after its last entry.
   const upToDateMs = header.source === 'member' ? (header.historyEndMs ?? header.savedMs) : 0;
-  return { startMs, endMs: Math.max(header.wallTimeMs + 1, upToDateMs) };
+  const endMs = Math.max(header.wallTimeMs + 1, upToDateMs);
+  // A backup from before the first write would otherwise cover every earlier time, even a mistyped year.
+  return { startMs: header.revision === 0 ? endMs : startMs, endMs };
 }
 
 /** Joins the periods that overlap or touch. The result is ascending. */

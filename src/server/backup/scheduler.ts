@@ -184,7 +184,8 @@ export class BackupScheduler {
   }
 
   private recordGapBefore({ header }: StoredBackup): void {
-    const { historyStartMs = 0 } = header;
+    // A backup that has the history since the cluster's first write leaves no gap before it.
+    const historyStartMs = header.compactedRevision === 0 ? 0 : (header.historyStartMs ?? 0);
     this.gapsMs.push(Math.max(0, historyStartMs - 1 - (this.coveredUntilMs ?? this.lastSavedMs ?? Infinity)));
     this.coveredUntilMs = backupPeriod(header).endMs;
     if (this.gapsMs.length >= this.options.schedule.keep) this.gapsMs.shift();
