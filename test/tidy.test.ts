@@ -7,6 +7,7 @@ import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 import { checkLogTexts } from './tidy/log-texts.js';
 import { checkImportCycles, checkDirectoryCycles, checkPaths, type Page } from './tidy/structure.js';
+import { checkSymbols } from './tidy/symbols.js';
 import { importsOf, parse, locationOf, repositorySources, root, target, visit, type Source } from './tidy/sources.js';
 
 /**
@@ -345,13 +346,20 @@ function repositoryPaths(): string[] {
   return [...readdirSync(root), ...below];
 }
 
-function repositoryPages(): Page[] {
-  return repositoryPaths()
+function readPages(paths: readonly string[]): Page[] {
+  return paths
     .filter((path) => path.endsWith('.md'))
     .map((path) => ({
       path,
       text: readFileSync(posix.join(root, path), 'utf8'),
     }));
+}
+
+/** The pages that people write. Generated ones would repeat a dead symbol of a doc comment. */
+function manualPaths(): string[] {
+  return ['docs/getting-started', 'docs/guides', 'docs/operations'].flatMap((directory) =>
+    readdirSync(posix.join(root, directory)).map((name) => `${directory}/${name}`),
+  );
 }
 
 describe('the repository', () => {
@@ -366,8 +374,15 @@ describe('the repository', () => {
   });
 
   test('names only paths that exist', () => {
-    const texts = [...repositoryPages(), ...sources.filter(({ path }) => path.startsWith('src/'))];
+    const texts = [...readPages(repositoryPaths()), ...sources.filter(({ path }) => path.startsWith('src/'))];
     expect(checkPaths(texts, new Set(repositoryPaths()))).toEqual([]);
+  });
+
+  test('quotes only symbols that exist', () => {
+    const readmes = readPages(repositoryPaths().filter((path) => /\/|^(ARCHITECTURE|CONTRIBUTING)\./.test(path)));
+    // The check's own comments quote made-up symbols as examples.
+    const checked = sources.filter(({ path }) => path !== 'test/tidy/symbols.ts');
+    expect(checkSymbols(checked, readmes, readPages(manualPaths()))).toEqual([]);
   });
 
   test('has no import cycle', () => {
@@ -484,6 +499,41 @@ describe('the rules detect violations', () => {
       'cycle of directories: src/server/a -> src/server/b -> src/server/c -> src/server/a (src/server/a/one.ts imports src/server/b/deep/one.ts; src/server/b/two.ts imports src/server/c/one.ts; src/server/c/two.ts imports src/server/a/two.ts)',
     ]);
     expect(checkDirectoryCycles(files.slice(1))).toEqual([]);
+  });
+
+  test.each([
+    ['flush', true],
+    ['flush(now)', true],
+    ['Store.flush', true],
+    ['store.flush', true],
+    ['openStore', true],
+    ['publicName', true],
+    ['undefined', true],
+    ['JSON.stringify', true],
+    ['store.ts', true],
+    ['kvorum put a', true],
+    ['gone', false],
+    ['goneName()', false],
+    ['Gone', false],
+    ['Store.send', false],
+    ['store.gone', false],
+    ['onlyInComment', false],
+    ['local', false],
+    ['send', false],
+    ['sendLater', false],
+  ])('the quoted symbol %s', (symbol, exists) => {
+    const quote = `\`${symbol}\``;
+    const sources = [
+      { path: 'src/kv/a.ts', text: `// About onlyInComment.\nrun(); // See ${quote}.` },
+      { path: 'src/kv/store.ts', text: 'class Store {\n  flush(store) {\n    const local = 1;\n  }\n}' },
+      { path: 'src/server/b.ts', text: 'export function openStore() {}\nclass B {\n  send() {}\n  sendLater() {}\n}' },
+    ];
+    const readme = { path: 'src/kv/README.md', text: `See ${quote}.` };
+    const manual = { path: 'docs/guides/a.md', text: 'Call `kv.publicName()`.' };
+    const violations = ['src/kv/a.ts:2', 'src/kv/README.md:1'].map(
+      (location) => `${location}: there is no symbol ${symbol.replace('()', '')}`,
+    );
+    expect(checkSymbols(sources, [readme], [manual])).toEqual(exists ? [] : violations);
   });
 
   test('paths that do not exist', () => {
