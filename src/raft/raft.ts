@@ -179,11 +179,9 @@ export class Raft {
    */
   step(input: Input): Output {
     const { state } = this;
-    assert(
-      input.nowMs >= state.nowMs,
-      () => `the monotonic clock went backwards from ${state.nowMs} to ${input.nowMs}`,
-    );
-    state.nowMs = input.nowMs;
+    const { nowMs } = input;
+    assert(nowMs >= state.nowMs, () => `the monotonic clock went backwards from ${state.nowMs} to ${nowMs}`);
+    state.nowMs = nowMs;
     switch (input.kind) {
       case 'message':
         receive(state, input.message);
