@@ -8,7 +8,7 @@ import { plantedBugs, runExample, type ExampleRun, type PlantedBug } from './pla
 afterEach(cleanUpAll);
 
 const seeds = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
-/** A run takes about 90 s, and needs half a core. */
+/** A run takes about 90 s, and needs almost one core. */
 const concurrentRuns = Number(process.env['KVORUM_CHAOS_RUNS'] ?? 2);
 const timeoutMs = seeds.length * 300_000;
 

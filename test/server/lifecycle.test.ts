@@ -70,6 +70,7 @@ class Bench {
     const { env, config } = pair.options;
     const nothing = (): void => undefined;
     const peers = {
+      sendPings: () => undefined,
       isUp: () => false,
       peerRemoteHost: () => undefined,
       send: nothing,
