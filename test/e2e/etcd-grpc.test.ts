@@ -33,6 +33,13 @@ const put = '/etcdserverpb.KV/Put';
 const watch = '/etcdserverpb.Watch/Watch';
 const request = encodeFrame('PutRequest', { key: 'a' });
 const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
+const putFields = { ':method': 'POST', ':scheme': 'http', ':path': put, 'content-type': 'application/grpc' };
+const prefaceAndPut = Buffer.concat([
+  wire.preface,
+  wire.settings(),
+  wire.headers(1, 0, Object.entries(putFields)),
+  wire.data(1, request, wire.endStream),
+]);
 const cleanups: (() => unknown)[] = [];
 
 afterEach(async () => {
@@ -379,9 +386,9 @@ test('a client that floods is told why, and its connection is closed although it
   expect(received().at(-1)).toBe('GOAWAY 0 ENHANCE_YOUR_CALM');
 });
 
-test('a drain serves the calls in flight, sends their whole responses, and refuses new connections', async () => {
+test('a drain serves the calls in flight, and sends their whole responses', async () => {
   const response = { prev_kv: { value: Buffer.alloc(3_000_000, 'x') } };
-  const { dial, grpc, port } = await serve({ unary: () => Promise.resolve(response) });
+  const { dial, grpc } = await serve({ unary: () => Promise.resolve(response) });
   const session = dial();
   await call(session, request);
   // The request is written only after the server has begun to drain.
@@ -391,9 +398,21 @@ test('a drain serves the calls in flight, sends their whole responses, and refus
   expect(body.equals(encodeFrame('PutResponse', response))).toBe(true);
   expect(trailers).toMatchObject({ 'grpc-status': '0' });
   await drained;
-  const { socket, received } = await dialRaw(port, Buffer.concat([wire.preface, wire.settings()]));
+});
+
+test('a call that arrives with its preface is served during a drain, and not after the close', async () => {
+  const { grpc, port, calls } = await serve({ limits: { goAwayWaitMs: 60_000 } });
+  await grpc.drain();
+  const late = await dialRaw(port, prefaceAndPut);
+  await until(() => late.socket.destroyed || late.received().includes('HEADERS 1 end'), 'the response');
+  expect(late.received()).toEqual(expect.arrayContaining([`GOAWAY ${2 ** 31 - 1} NO_ERROR`, 'DATA 1 5']));
+  late.socket.write(wire.frame('PING', wire.ack, 0, 'shutdown'));
+  await until(() => late.socket.destroyed, 'the late connection to be closed');
+  expect(late.received().at(-1)).toBe('GOAWAY 1 NO_ERROR');
+  grpc.close();
+  const { socket, received } = await dialRaw(port, prefaceAndPut);
   await until(() => socket.destroyed, 'the new connection to be closed');
-  expect(received()).toEqual([]);
+  expect([received(), calls.length]).toEqual([[], 1]);
 });
 
 test('a drain ends although a client neither confirms it nor closes its connection', async () => {
@@ -430,14 +449,7 @@ test.each(['drain', 'close'] as const)(
     }
     const unary = () => Promise.resolve(new ChunkedResponse(100, parts()));
     const { grpc, port } = await serve({ unary, limits: { goAwayWaitMs: 0 } });
-    const fields = Object.entries({
-      ':method': 'POST',
-      ':scheme': 'http',
-      ':path': put,
-      'content-type': 'application/grpc',
-    });
-    const input = [wire.preface, wire.settings(), wire.headers(1, 0, fields), wire.data(1, request, wire.endStream)];
-    const { socket, received } = await dialRaw(port, Buffer.concat(input));
+    const { socket, received } = await dialRaw(port, prefaceAndPut);
     await until(() => received().includes('DATA 1 7'), 'the first part');
     void grpc[stop]();
     fail(etcdErrors.stopped);

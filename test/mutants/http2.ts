@@ -94,6 +94,14 @@ const rows: readonly (readonly [
     grpc,
     'a pause of the process does not close a connection that has sent its first bytes meanwhile',
   ],
+  [
+    'a stop drops a connection whose first call is on its way',
+    'gateway/etcd/grpc/server.ts',
+    'socket.isClosed || this.isClosed',
+    'socket.isClosed || this.isDraining',
+    grpc,
+    'a call that arrives with its preface is served during a drain, and not after the close',
+  ],
 ];
 
 export const http2Mutants: readonly Mutant[] = rows.map(([name, file, find, replace, test, title], at) => ({

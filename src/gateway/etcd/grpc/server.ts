@@ -69,6 +69,7 @@ export class GrpcServer {
   private readonly headersTooLargeError: EtcdError;
   private callCount = 0;
   private isDraining = false;
+  private isClosed = false;
 
   constructor(options: GrpcServerOptions) {
     this.options = options;
@@ -80,8 +81,7 @@ export class GrpcServer {
   }
 
   accept(socket: Http2Socket): void {
-    // A client that gets no settings backs off and uses another node. After a GOAWAY it would reconnect at once.
-    if (socket.isClosed || this.isDraining) return socket.drop();
+    if (socket.isClosed || this.isClosed) return socket.drop();
     const listener: ConnectionListener = {
       onReady: () => this.admit(client),
       onRequest: (stream, head) => this.onRequest(client, stream, head),
@@ -113,12 +113,14 @@ export class GrpcServer {
       client.slots.close();
     });
     socket.start(client.connection);
+    // A client such as nginx sends its call without waiting for the settings, so a late connection is served too.
+    if (this.isDraining) client.connection.drain(performance.now());
   }
 
   /**
-   * Begins a graceful stop: asks every client to start no more calls, and refuses new connections. Calls that are
+   * Begins a graceful stop: asks every client, also one that connects later, to start no more calls. Calls that are
    * already on their way are still dispatched. Each connection closes when its calls have ended and their responses
-   * are sent. Resolves when all are closed, so the caller must end endless streams and set a time limit.
+   * are sent. Resolves when the present ones are closed, so the caller must end endless streams and set a time limit.
    */
   async drain(): Promise<void> {
     this.isDraining = true;
@@ -128,7 +130,7 @@ export class GrpcServer {
 
   /** Ends the remaining calls, which clients see as UNAVAILABLE, and closes all connections. */
   close(): void {
-    this.isDraining = true;
+    this.isDraining = this.isClosed = true;
     clearInterval(this.deadlineTimer);
     for (const { connection, exchanges, socket } of this.clients) {
       connection.stopAccepting();
