@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { parseClusterConfig, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
+import { preface } from '../http2/peer.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { describeStatus, GrpcClient } from './grpc-client.js';
@@ -203,4 +204,24 @@ test('a stop cuts a stream that outlasts its limit short as UNAVAILABLE', async 
   await server.stop();
   stream.resume();
   expect(await status).toMatch(/^14 /);
+});
+
+test('a stop does not wait for the gRPC connections of a node that is still opening its store', async () => {
+  setDrainTimeout(2 * waitTimeoutMs);
+  let finishOpening = (): void => undefined;
+  vi.spyOn(LevelStoreManager.prototype, 'open').mockImplementationOnce(function (this: LevelStoreManager, ...args) {
+    finishOpening = () => open.apply(this, args);
+  });
+  const [port] = await freePorts(1);
+  const cluster = parseClusterConfig({ members: [{ id: 'n1', address: `127.0.0.1:${port}` }] }, 'test');
+  const server = await startServer({ nodeId: 'n1', cluster, dataDirectory: temporaryDirectory(), logLevel: 'error' });
+  const socket = connectTcp(port!, '127.0.0.1').on('error', () => undefined);
+  onCleanup(() => socket.destroy());
+  await once(socket, 'connect');
+  socket.resume().write(preface);
+  const stopping = server.stop();
+  await until(() => socket.destroyed, 'the connection to be closed');
+  expect(socket.bytesRead).toBe(0);
+  finishOpening();
+  await stopping;
 });

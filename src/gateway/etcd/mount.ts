@@ -39,8 +39,8 @@ export function mountEtcdApi(backend: Backend, parts: NodeParts): { beginDrain()
   if (parts.options.cluster.etcd?.enabled !== false) {
     for (const prefix of jsonPrefixes) network.mount(prefix, async (request) => (await loaded()).json.handle(request));
     network.serveHttp2((connection) => {
-      Promise.all([loaded(), (opening ??= waitUntilOpened(parts))])
-        .then(([{ grpc }]) => grpc.accept(connection))
+      Promise.all([loaded(), (opening ??= waitUntilOpened(parts, () => isDraining))])
+        .then(([{ grpc }]) => (parts.node.isOpening ? connection.drop() : grpc.accept(connection)))
         .catch((error: unknown) => {
           parts.report({ kind: 'httpRequestFailed', path: 'gRPC', error: String(error) });
           connection.drop();
@@ -78,10 +78,11 @@ function findClientAddress(backend: Backend, { node, options }: NodeParts, membe
 
 /**
  * gRPC clients send calls to a node as soon as it completes the HTTP/2 handshake. While a restarted node opens a large
- * store those calls would time out, so the handshake waits, and the clients keep using the other nodes.
+ * store those calls would time out, so the handshake waits, and the clients keep using the other nodes. A stop ends
+ * the wait, because it would otherwise wait for these connections.
  */
-async function waitUntilOpened({ node, env }: NodeParts): Promise<void> {
-  while (node.isOpening) await new Promise<void>((resolve) => env.timers.set(openingPollMs, resolve));
+async function waitUntilOpened({ node, env }: NodeParts, isDraining: () => boolean): Promise<void> {
+  while (node.isOpening && !isDraining()) await new Promise<void>((resolve) => env.timers.set(openingPollMs, resolve));
 }
 
 async function loadEtcdServers(
