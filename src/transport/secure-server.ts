@@ -112,9 +112,15 @@ export class SecureServer {
       this.handshakeQueue.onHandshakeEnded(socket);
       clearTimeout(idleTimer);
     });
-    const idleTimer = setTimeout(() => socket.destroy(), this.options.limits.httpTimeoutMs);
+    let isSilent = true;
+    const destroyIfSilent = (): void => {
+      if (isSilent) socket.destroy();
+    };
+    // After a pause of the process, timers fire before the input that arrived meanwhile is read.
+    const idleTimer = setTimeout(() => setImmediate(destroyIfSilent), this.options.limits.httpTimeoutMs);
     // A socket joins the handshake queue only after it sends something, so idle ones delay no others.
     onFirstBytes(socket, (bytes) => {
+      isSilent = false;
       clearTimeout(idleTimer);
       if (bytes[0] !== tlsHandshakeRecordType)
         return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');

@@ -307,6 +307,24 @@ describe('an inbound connection', () => {
     await until(() => node.network.unauthenticatedCount === 0, 'no unauthenticated connections');
   });
 
+  test('is not closed as silent if its first bytes arrived during a pause of the process', async () => {
+    const node = await startNode({ tls: policyOf(n1) });
+    const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    closers.push(() => vi.useRealTimers());
+    const socket = connectPlain({ port: node.port, host: '127.0.0.1' }).on('error', () => undefined);
+    closers.push(() => socket.destroy());
+    let response = '';
+    socket.on('data', (data) => (response += data.toString()));
+    do await nextTick();
+    while (socket.connecting || node.network.unauthenticatedCount === 0);
+    // Plaintext can be written at once, and its rejection shows that it was read.
+    socket.write('GET / HTTP/1.1\r\n\r\n');
+    vi.advanceTimersByTime(60_000).useRealTimers();
+    await until(() => socket.closed || response !== '', 'a response');
+    expect(response).toMatch(/^HTTP\/1.1 400 /);
+  });
+
   test('is closed if it stays silent, before or after the handshake', async () => {
     const node = await startNode({ tls: policyOf(n1), limits: { httpTimeoutMs: 300 } });
     const silent = await openClient(node.address).catch((error: Error) => error);
