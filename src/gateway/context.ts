@@ -51,3 +51,9 @@ export function withoutAddress({ name, tokenId, jwt }: Principal): Principal {
 export function stoppedError(): KvorumError {
   return new KvorumError('UNAVAILABLE', 'this node is stopping; try another node');
 }
+
+/**
+ * A graceful stop ends this many watches or streams per tick. The node may still lead the cluster, so ending all of
+ * them at once would delay its heartbeats.
+ */
+export const drainedPerTickMax = 1_000;

@@ -12,7 +12,7 @@ import type { Principal } from '../server/api/caller.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import { decodeWatchFrames, decodeWatchRequest, encodeWatchRequest, watchTopic } from '../wire/clients/watches.js';
 import type { WatchEvent, WatchHandle, WatchListener, WatchRequest } from './backend.js';
-import { stoppedError, type GatewayContext } from './context.js';
+import { drainedPerTickMax, stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallerPool } from './local-callers.js';
 import { runValidation } from './validation.js';
 
@@ -167,12 +167,15 @@ export class WatchRunner {
     return watch;
   }
 
-  /** Ends every watch after the events that are queued for it, and rejects later watches. */
+  /** Rejects later watches, and ends the open ones over the next ticks, each after the events that are queued for it. */
   endAll(): void {
     this.isClosed = true;
-    this.deliver();
     const error = stoppedError();
+    let count = 0;
     for (const watch of this.openWatches) {
+      if (++count > drainedPerTickMax) return this.context.env.timers.defer(() => this.endAll());
+      watch.deliver();
+      if (watch.isEnded) continue;
       watch.close();
       watch.listener.onEnd(error);
     }

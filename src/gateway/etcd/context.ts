@@ -4,7 +4,7 @@ import type { Millis } from '../../base/env.js';
 import type { Revision } from '../../kv/commands.js';
 import type { Member } from '../../wire/clients/responses.js';
 import type { Backend, BackendCallOptions, ClusterInfo } from '../backend.js';
-import { gatewayPrincipal } from '../context.js';
+import { drainedPerTickMax, gatewayPrincipal } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
 import { hashToId, toEtcdMemberId } from './ids.js';
 import type { MessageInit } from './proto/schema.js';
@@ -131,8 +131,12 @@ export class EtcdContext {
 
   beginDrain(): void {
     this.isDraining = true;
-    for (const callback of this.drainCallbacks) callback();
-    this.drainCallbacks.clear();
+    let count = 0;
+    for (const callback of this.drainCallbacks) {
+      if (++count > drainedPerTickMax) return this.backend.env.timers.defer(() => this.beginDrain());
+      this.drainCallbacks.delete(callback);
+      callback();
+    }
   }
 
   /** Calls back when a graceful stop begins, or at once if it has begun. Returns a function that cancels this. */
