@@ -33,12 +33,21 @@ const backlogBytesMax = 4 * batchBytesMax;
 /** Estimated overhead per revision and per key, in addition to key and value bytes. */
 const overheadBytes = 100;
 
+function payloadBytes(step: WriteStep): number {
+  return Object.values(step).reduce<number>((sum, field) => sum + (field as Uint8Array).length, 0);
+}
+
+/** Estimates the memory that the writes hold. */
+export function estimateBytes(writes: readonly WriteStep[]): number {
+  return writes.reduce((sum, step) => sum + overheadBytes + payloadBytes(step), 0);
+}
+
 /** Splits writes into pieces that each fit into one transaction. */
 export function splitIntoTransactions(writes: readonly WriteStep[]): WriteStep[][] {
   const pieces: WriteStep[][] = [];
   let bytes = Infinity;
   for (const step of writes) {
-    const stepBytes = Object.values(step).reduce<number>((sum, field) => sum + (field as Uint8Array).length, 0);
+    const stepBytes = payloadBytes(step);
     if (bytes + stepBytes > batchBytesMax || pieces.at(-1)?.length === batchWritesMax) {
       pieces.push([]);
       bytes = 0;

@@ -12,6 +12,7 @@ import {
   type TransactionResult,
   type WriteStep,
 } from '../client/index.js';
+import { estimateBytes } from './backlog.js';
 import type { MirrorEnv, OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
@@ -24,11 +25,14 @@ export interface MirrorStep {
 
 interface PendingStep {
   readonly recordValue: Uint8Array;
+  readonly bytes: number;
   readonly done: Promise<void>;
 }
 
-/** The limit on steps in flight. They hold about 12 MiB, unless single revisions or values are larger than a step. */
+/** The limit on steps in flight. */
 export const pendingStepsMax = 32;
+/** No step is added once those in flight hold this much. A step contains a whole revision, however large that is. */
+const pendingBytesMax = 16 * 1_048_576;
 /**
  * Each step that is faster than this allows one more in flight, and each slower one allows one less. On a link of
  * limited bandwidth, steps would otherwise queue until they time out.
@@ -66,7 +70,8 @@ export class MirrorTarget {
 
   /** Whether another step may be written before the earlier ones have ended. */
   get hasCapacity(): boolean {
-    return this.pendingSteps.length < this.pendingStepsLimit;
+    const pendingBytes = this.pendingSteps.reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.pendingSteps.length < this.pendingStepsLimit && pendingBytes < pendingBytesMax;
   }
 
   /**
@@ -78,7 +83,7 @@ export class MirrorTarget {
     const previous = this.pendingSteps.at(-1);
     // A step that has failed stays pending, so that all later ones fail too instead of skipping it.
     const done = this.writeAfter(previous, step, split).then(() => void this.pendingSteps.shift());
-    this.pendingSteps.push({ recordValue: encodeRecord(step.record), done });
+    this.pendingSteps.push({ recordValue: encodeRecord(step.record), bytes: estimateBytes(step.writes), done });
     return done;
   }
 

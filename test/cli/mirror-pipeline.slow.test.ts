@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
-import { OutageRetrier } from '../../src/mirror/outages.js';
+import { OutageRetrier, systemEnv } from '../../src/mirror/outages.js';
 import { recordKey } from '../../src/mirror/record.js';
 import { MirrorTarget, type MirrorStep } from '../../src/mirror/target.js';
 import { envOf, failing, Pair, stateOf } from './mirror-pair.js';
@@ -128,6 +128,24 @@ test('a step that is too large is written in pieces between its neighbours', asy
   const records = await pair.target.history(recordKey);
   expect(records.map(({ entry }) => entry?.json())).toMatchObject([4, 3, 2, 1].map((revision) => ({ revision })));
   expect((await pair.target.get('c'))?.text()).toBe('last');
+});
+
+test.each([
+  { stepBytes: 262_144, stepCount: 32 },
+  { stepBytes: 4 * 1_048_576, stepCount: 4 },
+])('a target that stops responding holds $stepCount steps of $stepBytes bytes', async ({ stepBytes, stepCount }) => {
+  let isResponding = true;
+  const txn = (): Promise<unknown> =>
+    isResponding ? Promise.resolve({ succeeded: true, revision: 1 }) : new Promise(() => undefined);
+  const env = { ...systemEnv, nowMs: () => 0 };
+  const client = { txn } as unknown as Kvorum;
+  const target = new MirrorTarget(client, new OutageRetrier(env), env, new AbortController().signal);
+  for (let at = 1; at <= 40; at++) await target.write(stepOf(at, ['k']));
+  isResponding = false;
+  const value = 'x'.repeat(stepBytes);
+  let sentCount = 0;
+  while (target.hasCapacity) void target.write(stepOf(41 + sentCount++, ['k'], value));
+  expect(sentCount).toBe(stepCount);
 });
 
 test('a copy whose stream is interrupted continues at the same revision', async () => {
