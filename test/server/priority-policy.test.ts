@@ -64,6 +64,15 @@ test('giving way to a higher priority is not a failure', () => {
   expect(leader.run(1_000)).toEqual(['n2', 30]);
 });
 
+test('losing the leadership to a member that no longer has its higher priority is a failure', () => {
+  const leader = Object.assign(new Leader(), { priorities: { n2: 1, n3: 2 } });
+  leader.run(0);
+  Object.assign(leader, { priorities: { n2: 1 } }).run(10);
+  for (const leaderId of ['n2', 'n3', 'n2', 'n3', 'n2', 'n3', 'n1']) leader.policy.onLeader(leaderId, leader.nowMs);
+  leader.term++;
+  expect(leader.run(1_000)).toEqual(['n2', 120]);
+});
+
 test('a member that fails every 20 s never takes over, and another that does so delays it by five minutes', () => {
   const leader = new Leader();
   leader.isAvailable = (nodeId) => nodeId !== 'n2' || leader.nowMs % 20_000 !== 0;

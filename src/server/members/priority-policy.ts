@@ -79,9 +79,10 @@ export class PriorityPolicy {
     const previousId = this.leaderId;
     this.leaderId = leaderId;
     if (previousId === undefined || previousId === leaderId) return;
-    const lastPriorityOf = (member: NodeId): number => this.announcementByMember.get(member)?.priority ?? 0;
-    const previousPriority = lastPriorityOf(previousId);
-    if (previousPriority > 0 && previousPriority >= lastPriorityOf(leaderId)) this.onFailure(previousId, nowMs);
+    // The previous leader may have been silent for a while. The new one is alive, so its silence means priority 0.
+    const previousPriority = this.announcementByMember.get(previousId)?.priority ?? 0;
+    const priority = this.announcementOf(leaderId, nowMs)?.priority ?? 0;
+    if (previousPriority > 0 && previousPriority >= priority) this.onFailure(previousId, nowMs);
   }
 
   /** The member has lost the leadership, or did not take it over. Its wait starts again. */
