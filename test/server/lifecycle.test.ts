@@ -70,7 +70,7 @@ class Bench {
     const { env, config } = pair.options;
     const nothing = (): void => undefined;
     const peers = {
-      sendPings: () => undefined,
+      sendPings: nothing,
       isUp: () => false,
       peerRemoteHost: () => undefined,
       send: nothing,
