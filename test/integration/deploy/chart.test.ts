@@ -110,6 +110,8 @@ describeWithProgram('helm', 'the chart', (helm) => {
     expect(specsOf(open, 'NetworkPolicy')).toMatchObject([
       { ingress: [...ownRules, { from: clients, ports: [api, { port: 2379 }] }] },
     ]);
+    const service = { ports: [{ name: 'api' }, { name: 'etcd', port: 2379 }] };
+    expect(specsOf(open, 'Service')).toMatchObject([service, service]);
     expect(specsOf(await render(helm), 'NetworkPolicy')).toEqual([]);
     expect((await template(helm, { networkPolicy: { clients } })).stderr).toContain('restricts nothing');
   });

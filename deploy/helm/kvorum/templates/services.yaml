@@ -13,6 +13,10 @@ spec:
     - name: api
       port: {{ int .Values.ports.api }}
       targetPort: api
+    {{- with dig "etcd" "listen" "" (.Values.settings | default dict) }}
+    - name: etcd
+      port: {{ splitList ":" . | last | atoi }}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -26,3 +30,7 @@ spec:
     - name: api
       port: {{ int .Values.ports.api }}
       targetPort: api
+    {{- with dig "etcd" "listen" "" (.Values.settings | default dict) }}
+    - name: etcd
+      port: {{ splitList ":" . | last | atoi }}
+    {{- end }}
