@@ -65,7 +65,7 @@ describe('a cluster that lost committed entries in a rollback', () => {
     expect(coverage['stopped by another history']).toBeGreaterThan(0);
   });
 
-  it.each([9_950_329, 9_950_383])('may count differently at a reused revision (seed %i)', (seed) => {
+  it.each([9_950_329, 9_951_020])('may count differently at a reused revision (seed %i)', (seed) => {
     const { violations, coverage } = runSimulation(planOf(seed));
     expect(violations).toEqual([]);
     expect(coverage['stopped by another history']).toBeGreaterThan(0);

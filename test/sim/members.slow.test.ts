@@ -60,8 +60,9 @@ describe('a node that joins', () => {
       change(2_600, 'promote', 1),
       change(3_200, 'remove', 0),
       join(3_800, 0, 'm1'),
-      change(4_400, 'promote', 0),
-      change(5_000, 'remove', 1),
+      // The leader may be backing off from dialing this address, at which n1 has stopped.
+      change(4_800, 'promote', 0),
+      change(5_200, 'remove', 1),
       join(5_600, 2, 's2'),
       change(5_900, 'promote', 2),
     ]);
