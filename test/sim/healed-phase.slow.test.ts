@@ -89,3 +89,9 @@ describe('a core', () => {
     expect(violations[0]?.message).toMatch(/: n3 has /);
   });
 });
+
+it('a hand-over for a store that is slow without any fault is no unnecessary election', () => {
+  const { violations, trace } = runSimulation(planOf(790_386));
+  expect(violations).toEqual([]);
+  expect(JSON.stringify(trace)).toContain('handsOverForStore');
+});

@@ -19,8 +19,8 @@ export interface ConvergenceOptions {
   /** Whether the machine can be a stable leader. A node with flapping links cannot. */
   readonly canBeStableLeader: (machine: Machine) => boolean;
   readonly clients: readonly ClientWorkload[];
-  /** The transfers to a voter of higher priority so far. Each of them needs one election. */
-  readonly priorityTransferCount: () => number;
+  /** The transfers so far that a priority or a stalled store has required. Each of them needs one election. */
+  readonly dueTransferCount: () => number;
   readonly healedAtMs: number;
   readonly electionTimeoutMsMax: number;
 }
@@ -40,7 +40,7 @@ export class ConvergenceChecker {
   private hasSeenLeader = false;
   private finishedProbeCount = 0;
   private convergedTerm = 0;
-  private convergedPriorityTransferCount = 0;
+  private convergedTransferCount = 0;
   /** When the core first converged. */
   convergedAtUs: number | undefined;
 
@@ -72,7 +72,7 @@ export class ConvergenceChecker {
       return;
     }
     const term = this.highestTerm();
-    const neededElections = this.options.priorityTransferCount() - this.convergedPriorityTransferCount;
+    const neededElections = this.options.dueTransferCount() - this.convergedTransferCount;
     if (term < this.convergedTerm || term > this.convergedTerm + neededElections) {
       const message = `an unnecessary election after convergence: term ${term} after ${this.convergedTerm}`;
       violations.add('convergence', 'cluster', message);
@@ -97,7 +97,7 @@ export class ConvergenceChecker {
     if (this.describeNonConvergence() !== undefined) return;
     this.convergedAtUs = scheduler.nowUs;
     this.convergedTerm = this.highestTerm();
-    this.convergedPriorityTransferCount = this.options.priorityTransferCount();
+    this.convergedTransferCount = this.options.dueTransferCount();
   }
 
   private checkDeadlines(): void {

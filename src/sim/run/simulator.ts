@@ -125,7 +125,7 @@ class Simulation {
       healedAtMs: plan.safetyMs,
       electionTimeoutMsMax: buildNodeConfig(plan.knobs).raft.electionTimeoutMsMax,
       healedQuorumMachines: () => this.healedQuorumMachines,
-      priorityTransferCount: () => this.world.priorityTransferCount,
+      dueTransferCount: () => this.world.dueTransferCount,
       describePendingChange: () => this.describePendingChange(driver),
       canBeStableLeader: (machine) => ['sick', undefined].includes(driver.permanentFaultByMachine.get(machine)),
     });

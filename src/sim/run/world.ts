@@ -64,8 +64,8 @@ export class World {
   private readonly instrumentedRafts = new WeakSet<Raft>();
   /** An injected fault may have lost committed entries. ../README.md lists the guarantees that remain. */
   mayHaveLostCommits = false;
-  /** How many transfers to a voter of higher priority have begun. */
-  priorityTransferCount = 0;
+  /** How many transfers have begun for a priority, or for a stall that the plan's stores have even without a fault. */
+  dueTransferCount = 0;
   /** The messages sent during the current event. */
   private messagesSentInEvent: Message[] = [];
 
@@ -269,8 +269,14 @@ export class World {
       // be lost. A rollback that may lose entries suspends this invariant.
       this.violations.add('falseAlarm', machine.name, JSON.stringify(event));
     }
-    if (event.kind === 'handsOverForPriority') this.priorityTransferCount++;
+    if (event.kind === 'handsOverForPriority') this.dueTransferCount++;
+    if (event.kind === 'handsOverForStore' && event.forMs < longestBatchMs(this.plan)) this.dueTransferCount++;
     if (event.kind === 'repairBegins') this.checkers.onRepairStarted(machine.nodeId);
     this.coverageCounter.onEvent(event, machine.node?.raft);
   }
+}
+
+/** The duration of a batch is exponentially distributed, so it practically never exceeds 20 times its mean. */
+function longestBatchMs({ store }: Plan): number {
+  return (store.batchUsMin + 20 * store.batchUsMean) / 1_000;
 }
