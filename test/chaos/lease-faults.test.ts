@@ -337,3 +337,13 @@ describe('a lease that was not outlasted', () => {
     expect(untested?.reason).toBe(reason);
   });
 });
+
+test('a contender holds a lock only from the moment at which the earlier one leaves', () => {
+  const tracker = new ProgramLeases();
+  const holders = () => tracker.holdings.map(({ lease, sinceNs }) => [lease.id, sinceNs]);
+  tracker.onKeyChanged('locks/a/1', 1, 10);
+  tracker.onKeyChanged('locks/a/2', 2, 20);
+  expect(holders()).toEqual([[1, 10]]);
+  tracker.onKeyChanged('locks/a/1', 0, 30);
+  expect(holders()).toEqual([[2, 30]]);
+});

@@ -64,7 +64,7 @@ export const chaosProgramMutants: readonly Mutant[] = [
   {
     id: 'CS7',
     name: 'a service that only waits for the lock is paused in place of its holder',
-    test: { file: leaseFile, name: 'is found among services that wait for its lock: seed 1' },
+    test: { file: leaseFile, name: 'a contender holds a lock only from the moment at which the earlier one leaves' },
     edits: [
       { file: 'chaos/program-leases.ts', find: 'if (contenders.size > 0) holding.sinceNs = undefined;', replace: '' },
     ],

@@ -36,8 +36,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'transport/drain.ts',
-        find: 'http1Count + this.protocolSwitch.connections.size',
-        replace: '0 * http1Count',
+        find: '(this.expectsRequest() || this.countBusy() > 0) && performance.now() < endMs',
+        replace: 'this.countBusy() < 0 && performance.now() < endMs',
       },
     ],
     test: {
