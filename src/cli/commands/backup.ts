@@ -127,7 +127,7 @@ function addRestoreCommand(backup: Command): void {
   const command = backup
     .command('restore')
     .description('restore a backup as `kvorum start --restore` does, but without starting the node')
-    .argument('<backups...>', 'the backup; with --time or --revision, also directories or several files to choose from')
+    .argument('<file>', 'the backup; with --time or --revision, also a directory of backups to choose from')
     .requiredOption('--cluster <file>', 'the cluster file of the new cluster', parseNonEmpty)
     .requiredOption('--node <id>', 'ID of this node, the smallest in the cluster file', parseNonEmpty)
     .requiredOption('--data-dir <directory>', 'empty data directory of this node', parseNonEmpty)
@@ -143,9 +143,9 @@ function addRestoreCommand(backup: Command): void {
     .addOption(fileOption('--ca <file>', 'with --once: the CA certificates of the other nodes', 'KVORUM_CA'))
     .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
     .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'));
-  addRestoreMomentFlags(command).action(async (paths: string[], flags: RestoreFlags) => {
+  addRestoreMomentFlags(command).action(async (path: string, flags: RestoreFlags) => {
     const { runRestore: restore } = await import('./backup-restore.js');
-    await runInterruptibly(({ signal }) => restore(paths, flags, signal, readInitialAccess));
+    await runInterruptibly(({ signal }) => restore([path], flags, signal, readInitialAccess));
   });
 }
 
