@@ -3,7 +3,7 @@
 // signal's own methods must never reach a socket handler.
 
 import { KvorumError } from '../base/errors.js';
-import type { ClientEngine } from './engine/engine.js';
+import type { RequestSubmitter } from './engine/engine.js';
 import type { EngineCallback, EngineRequest } from './engine/requests.js';
 
 /** An operation that a signal can cancel. */
@@ -98,7 +98,7 @@ export function stopListening(signal: AbortSignal, call: Cancellable): void {
  * unusable.
  */
 export function submitAbortable(
-  engine: ClientEngine,
+  submitter: RequestSubmitter,
   request: EngineRequest,
   timeoutMs: number,
   signal: AbortSignal,
@@ -112,7 +112,7 @@ export function submitAbortable(
   let pending: Cancellable | undefined = undefined;
   const call = { cancel: (cause: unknown): void => pending?.cancel(cause) };
   cancelOnAbort(signal, call);
-  pending = engine.submitCancellable(request, timeoutMs, (result) => {
+  pending = submitter.submitCancellable(request, timeoutMs, (result) => {
     stopListening(signal, call);
     done(result);
   });

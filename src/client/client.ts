@@ -21,7 +21,7 @@ import { CollectionClient } from './collections/collection.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import { deleteInParts } from './delete-in-parts.js';
-import type { ClientEngine } from './engine/engine.js';
+import type { ClientEngine, RequestSubmitter } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
 import type { EngineResponses, EngineCallback, EngineRequest, RequestKind } from './engine/requests.js';
 import { Entry } from './entry.js';
@@ -111,6 +111,7 @@ export class KvorumClient implements Kvorum {
   readonly access: Access;
   readonly clock: ClientClock;
   readonly #engine: ClientEngine;
+  readonly #submitter: RequestSubmitter;
   readonly #conflictQueues: ConflictQueues;
   readonly #releaseNetwork: (done: () => void) => void;
   readonly #timeoutMs: number;
@@ -128,8 +129,14 @@ export class KvorumClient implements Kvorum {
    *
    * @internal Use `connect`. A public constructor would expose the types of the whole engine.
    */
-  constructor(engine: ClientEngine, timeoutMs: number, releaseNetwork: (done: () => void) => void) {
+  constructor(
+    engine: ClientEngine,
+    timeoutMs: number,
+    releaseNetwork: (done: () => void) => void,
+    submitter: RequestSubmitter = engine,
+  ) {
     this.#engine = engine;
+    this.#submitter = submitter;
     this.#timeoutMs = timeoutMs;
     this.#releaseNetwork = releaseNetwork;
     this.clock = createClientClock(engine);
@@ -143,7 +150,7 @@ export class KvorumClient implements Kvorum {
     };
     this.access = new AccessClient(this.#requester, this.clock);
     this.#updateRunner = new UpdateRunner(engine);
-    this.#leases = new Leases(engine, {
+    this.#leases = new Leases(engine, submitter, {
       write: (operation, options) => this.#write(operation, options),
       listLeases: (after, limit, options) =>
         this.#callOrThrow<'leases'>({ kind: 'leases', after, limit, ...readFieldsAtRevision(0) }, options),
@@ -683,8 +690,8 @@ export class KvorumClient implements Kvorum {
     const timeoutMs = check.checkTimeout(options.timeoutMs, this.#timeoutMs);
     const signal = check.checkSignal(options.signal);
     const pending = new Promise<EngineResponses[Kind] | KvorumError>((resolve) => {
-      if (signal === undefined) this.#engine.submit(request, timeoutMs, resolve as EngineCallback);
-      else submitAbortable(this.#engine, request, timeoutMs, signal, resolve as EngineCallback);
+      if (signal === undefined) this.#submitter.submitCancellable(request, timeoutMs, resolve as EngineCallback);
+      else submitAbortable(this.#submitter, request, timeoutMs, signal, resolve as EngineCallback);
     });
     if (isTraced()) traceRequest(request, pending);
     return pending;

@@ -21,13 +21,19 @@ export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './collections/value-format.js';
 export type { Connection } from './engine/connection.js';
-export { ClientEngine } from './engine/engine.js';
+export { ClientEngine, type RequestSubmitter } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
 export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
 export { requestTraits, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
 export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
-export { createRejectedStream, validateStreamRequest } from './engine/streams.js';
+export {
+  createRejectedStream,
+  validateStreamRequest,
+  type StreamHandle,
+  type StreamReader,
+  type StreamRequest,
+} from './engine/streams.js';
 export { findTransactionLimitError } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './json.js';
 export { nextKey, remainingRange } from './key-order.js';

@@ -4,7 +4,7 @@
 
 import type { ClientKind, Clock, Entropy, Timers } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
-import type { KvorumClient } from '../client/index.js';
+import type { KvorumClient, Transaction, TransactionResult } from '../client/index.js';
 import type { EngineRequest, EngineResponses } from '../client/internal.js';
 import type { UserPermissions } from '../kv/access/permissions.js';
 import type { Revision } from '../kv/commands.js';
@@ -148,6 +148,8 @@ export interface BackendEnv {
   readonly entropy: Entropy;
 }
 
+export type TransactionRunner = (transaction: Transaction) => Promise<TransactionResult>;
+
 /**
  * One node's service to its adapters. Every promise rejects with a `KvorumError`, whose `outcome` says whether
  * a command may have taken effect.
@@ -184,9 +186,14 @@ export interface Backend {
   /**
    * Lends the principal's client, for what the client library builds on commands: TTL keys, transaction
    * documents, locks and cluster status. It shares its session and limits with `execute`. `use` must not close
-   * the client or open streams on it, and must leave nothing running on it when its promise settles.
+   * the client or open streams on it, and must leave nothing running on it when its promise settles. If
+   * `runTransaction` is given, the client's `txn` calls it instead of sending the transaction.
    */
-  withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T>;
+  withClient<T>(
+    principal: Principal,
+    use: (client: KvorumClient) => Promise<T>,
+    runTransaction?: TransactionRunner,
+  ): Promise<T>;
 
   /**
    * The principal of a bearer token. Rejects with `DENIED` for an unknown, revoked or expired token, which must

@@ -5,12 +5,11 @@
 
 import type { TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { KvorumClient } from '../client/index.js';
-import { defaultCallTimeoutMs, type ClientEngine } from '../client/internal.js';
 import { kvLimits } from '../kv/commands.js';
 import type { Principal } from './backend.js';
 import { gatewayPrincipal, principalKey, stoppedError, withoutAddress, type GatewayContext } from './context.js';
 import { GatewayEngine } from './engine.js';
+import { PrincipalEngineView } from './engine-view.js';
 
 /** The most engines on one node. Seven nodes at this limit use about a third of the cluster's sessions. */
 export const enginesMax = 512;
@@ -24,21 +23,6 @@ const principalViewsPerEngineMax = 4_096;
  * table.
  */
 export const engineIdleMs: number = kvLimits.sessionTtlMs;
-
-/** An engine as one principal uses it. */
-export class PrincipalEngineView {
-  readonly engine: ClientEngine;
-  wasUsedSinceSweep = true;
-  private cachedClient: KvorumClient | undefined;
-
-  constructor(engine: ClientEngine) {
-    this.engine = engine;
-  }
-
-  get client(): KvorumClient {
-    return (this.cachedClient ??= new KvorumClient(this.engine, defaultCallTimeoutMs, (done) => done()));
-  }
-}
 
 export class PooledEngine {
   readonly engine: GatewayEngine;
@@ -60,7 +44,8 @@ export class PooledEngine {
     let view = this.viewsByPrincipal.get(key);
     if (view === undefined) {
       const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
-      view = new PrincipalEngineView(key === principal.name ? this.engine : this.engine.createRequesterView(requester));
+      const submitter = key === principal.name ? this.engine : this.engine.createSubmitter(requester);
+      view = new PrincipalEngineView(this.engine, submitter);
       const [oldest = key] = this.viewsByPrincipal.keys();
       if (this.viewsByPrincipal.size >= principalViewsPerEngineMax) this.viewsByPrincipal.delete(oldest);
       this.viewsByPrincipal.set(key, view);

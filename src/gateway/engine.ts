@@ -14,7 +14,11 @@ import {
   type EngineRequest,
   type LinkId,
   type PendingRequest,
+  type RequestSubmitter,
   type SentRequest,
+  type StreamHandle,
+  type StreamReader,
+  type StreamRequest,
 } from '../client/internal.js';
 import type { LinkRequester } from '../server/api/delegated-caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
@@ -101,32 +105,22 @@ export class GatewayEngine extends ClientEngine {
     this.firstDialCompleted = new Promise((resolve) => (this.onDialed = resolve));
   }
 
-  /**
-   * The engine as one of the user's tokens or addresses sees it: its requests are made by `requester`. Streams
-   * cannot be attributed like that, and would outlive the token, so it opens none.
-   */
-  createRequesterView(requester: LinkRequester): ClientEngine {
-    const submitCancellable: ClientEngine['submitCancellable'] = (request, timeoutMs, done) => {
-      // The engine sends nothing before the end of the tick.
-      const pending = this.submitCancellable(request, timeoutMs, done);
-      this.network.requesterByRequest.set(pending, requester);
-      return pending;
-    };
-    const openStream: ClientEngine['openStream'] = (_request, reader) => {
-      const error = new KvorumError('UNSUPPORTED', 'a client of the gateway cannot open streams; use Backend.watch');
-      return createRejectedStream(error, reader, (callback) => this.defer(callback));
-    };
-    const overrides: Partial<Record<PropertyKey, unknown>> = {
-      submit: submitCancellable,
-      submitCancellable,
-      openStream,
-    };
-    return new Proxy(this, {
-      get: (engine, name) => {
-        const member: unknown = Object.hasOwn(overrides, name) ? overrides[name] : Reflect.get(engine, name);
-        return typeof member === 'function' ? (member.bind(engine) as unknown) : member;
+  /** Submits requests to this engine on behalf of one of the user's tokens or addresses. */
+  createSubmitter(requester: LinkRequester): RequestSubmitter {
+    return {
+      submitCancellable: (request, timeoutMs, done) => {
+        // The engine sends nothing before the end of the tick.
+        const pending = this.submitCancellable(request, timeoutMs, done);
+        this.network.requesterByRequest.set(pending, requester);
+        return pending;
       },
-    });
+    };
+  }
+
+  /** A stream cannot be attributed to a token, and would outlive it, so this engine opens none. */
+  override openStream(_request: StreamRequest, reader: StreamReader): StreamHandle {
+    const error = new KvorumError('UNSUPPORTED', 'a client of the gateway cannot open streams; use Backend.watch');
+    return createRejectedStream(error, reader, (callback) => this.defer(callback));
   }
 
   /** Fails all pending requests without closing the session, which needs a running node. */

@@ -21,6 +21,7 @@ import type {
   Requester,
   RequestResult,
   Rights,
+  TransactionRunner,
   WatchHandle,
   WatchListener,
   WatchRequest,
@@ -74,9 +75,9 @@ export class Gateway implements Backend {
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as RequestResult<Request>);
       };
-      const { engine } = pooled.getOrCreatePrincipalView(call.principal);
-      if (call.signal === undefined) engine.submit(command, timeoutMs, done);
-      else submitAbortable(engine, command, timeoutMs, call.signal, done);
+      const { submitter } = pooled.getOrCreatePrincipalView(call.principal);
+      if (call.signal === undefined) submitter.submitCancellable(command, timeoutMs, done);
+      else submitAbortable(submitter, command, timeoutMs, call.signal, done);
     });
   }
 
@@ -105,11 +106,15 @@ export class Gateway implements Backend {
     return readBackup(this.context, this.callerPool, call);
   }
 
-  async withClient<T>(principal: Principal, use: (client: KvorumClient) => Promise<T>): Promise<T> {
+  async withClient<T>(
+    principal: Principal,
+    use: (client: KvorumClient) => Promise<T>,
+    runTransaction?: TransactionRunner,
+  ): Promise<T> {
     const pooled = this.engines.acquire(principal);
     try {
       await this.trackWait(pooled.engine.firstDialCompleted);
-      return await use(pooled.getOrCreatePrincipalView(principal).client);
+      return await use(pooled.getOrCreatePrincipalView(principal).getClient(runTransaction));
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {

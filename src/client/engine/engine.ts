@@ -41,6 +41,9 @@ export interface EngineOptions extends DialOptions {
   readonly limits?: Partial<ClientLimits>;
 }
 
+/** What a client submits its requests to: its engine, or a wrapper that attributes them to one of the engine's callers. */
+export type RequestSubmitter = Pick<ClientEngine, 'submitCancellable'>;
+
 export class ClientEngine implements ConnectionEvents, RequestOwner {
   /** Receives the network's events. */
   readonly networkHandler: ClientNetworkHandler;

@@ -8,7 +8,7 @@ import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../k
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, cancelOnAbort, stopListening } from '../abort-signals.js';
-import type { ClientEngine } from '../engine/engine.js';
+import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
 import { WaitScope, timeLeftMs } from '../wait-scope.js';
@@ -79,10 +79,10 @@ export class Leases {
     onEnded: (lease) => void this.#openLeases.delete(lease),
   };
 
-  constructor(engine: ClientEngine, calls: LeaseClusterCalls) {
+  constructor(engine: ClientEngine, submitter: RequestSubmitter, calls: LeaseClusterCalls) {
     this.#engine = engine;
     this.#calls = calls;
-    this.#renewer = new LeaseRenewer(engine);
+    this.#renewer = new LeaseRenewer(engine, submitter);
   }
 
   /** Whether `close` has anything to revoke. */

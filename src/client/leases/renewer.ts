@@ -4,7 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import type { ClientEngine } from '../engine/engine.js';
+import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import { storeLimits } from '../engine/limits.js';
 
@@ -24,11 +24,13 @@ export interface RenewableLease {
 
 export class LeaseRenewer {
   readonly #engine: ClientEngine;
+  readonly #submitter: RequestSubmitter;
   readonly #flushTimer;
   #dueLeases: RenewableLease[] = [];
 
-  constructor(engine: ClientEngine) {
+  constructor(engine: ClientEngine, submitter: RequestSubmitter = engine) {
     this.#engine = engine;
+    this.#submitter = submitter;
     this.#flushTimer = engine.createTimer(() => {
       const due = this.#dueLeases;
       this.#dueLeases = [];
@@ -56,7 +58,7 @@ export class LeaseRenewer {
     }
     if (alive.length === 0) return;
     const operation = { kind: 'keepLeases', leaseIds: alive.map(({ id }) => id) } as const;
-    this.#engine.submit({ kind: 'write', operation }, timeoutMs, (response) => {
+    this.#submitter.submitCancellable({ kind: 'write', operation }, timeoutMs, (response) => {
       if (response instanceof KvorumError || response.kind !== 'written') {
         for (const lease of alive) lease.onRenewalFailed();
       } else if (response.count === alive.length) {

@@ -44,7 +44,7 @@ export async function commitOnce(
   };
   let failure: { readonly error: unknown } | undefined;
   try {
-    await operation(overrideTxn(client, txn), respondWith);
+    await context.backend.withClient(context.callOptions.principal, (kv) => operation(kv, respondWith), txn);
   } catch (error) {
     if (
       isRecorded ||
@@ -58,16 +58,4 @@ export async function commitOnce(
   if (earlier !== undefined) return { body: earlier, isReplayed: true };
   if (failure !== undefined) throw failure.error;
   return { body: response, isReplayed: false };
-}
-
-function overrideTxn(
-  client: KvorumClient,
-  txn: (transaction: Transaction) => Promise<TransactionResult>,
-): KvorumClient {
-  return new Proxy(client, {
-    get(target, name) {
-      const member: unknown = name === 'txn' ? txn : Reflect.get(target, name);
-      return typeof member === 'function' ? (member.bind(target) as unknown) : member;
-    },
-  });
 }
