@@ -37,6 +37,12 @@ const plaintextMessage =
  */
 const reverifyBatchSize = 8;
 
+/** Node's own limit cannot be turned off, and would close a connection whose handshake a pause of the process delayed. */
+const builtInHandshakeTimeoutMs = 2 ** 31 - 1;
+
+/** The time limit of a handshake is counted in this many checks. */
+const handshakeCheckCount = 5;
+
 export class SecureServer {
   readonly server: Server;
   private readonly options: SecureServerOptions;
@@ -56,13 +62,18 @@ export class SecureServer {
   constructor(options: SecureServerOptions) {
     this.options = options;
     const { http, authenticator, limits, isFromMember, onHandshake } = options;
-    this.server = createServer({ ...http, ...authenticator.serverOptions(limits.httpTimeoutMs) });
+    this.server = createServer({
+      ...http,
+      ...authenticator.serverOptions(),
+      handshakeTimeout: builtInHandshakeTimeoutMs,
+    });
     preserveClientCertificates(this.server);
     const serveHandshake = detachListener(this.server, 'connection');
     const startHandshake = (socket: Socket): void => {
       onHandshake(socket);
       socket.off('end', destroyOnEnd).unshift(this.firstBytes.get(socket));
       this.firstBytes.delete(socket);
+      this.limitHandshakeTime(socket);
       serveHandshake(socket);
     };
     const serve = detachListener(this.server, 'secureConnection');
@@ -86,8 +97,7 @@ export class SecureServer {
 
   /** Applies a changed TLS policy, and closes the connections that are no longer trusted. */
   applyTlsPolicy(): void {
-    const { authenticator, limits } = this.options;
-    this.server.setSecureContext(authenticator.serverOptions(limits.httpTimeoutMs));
+    this.server.setSecureContext(this.options.authenticator.serverOptions());
     this.closeUntrusted([...this.openSockets], 0, 0);
   }
 
@@ -127,6 +137,19 @@ export class SecureServer {
       this.firstBytes.set(socket, bytes);
       this.handshakeQueue.accept(socket.once('end', destroyOnEnd));
     });
+  }
+
+  /**
+   * Closes the socket unless its handshake ends within `httpTimeoutMs`. A pause of the process counts as one check,
+   * however long it is, because the client still needs up to two round trips afterwards.
+   */
+  private limitHandshakeTime(socket: Socket, checksLeft = handshakeCheckCount): void {
+    const check = (): void => {
+      if (socket.destroyed || this.handshakingSockets.get(connectionKey(socket)) !== socket) return;
+      if (checksLeft > 1) this.limitHandshakeTime(socket, checksLeft - 1);
+      else socket.destroy();
+    };
+    setTimeout(() => setImmediate(check), this.options.limits.httpTimeoutMs / handshakeCheckCount).unref();
   }
 
   private onSecureConnection(socket: TLSSocket, serve: (socket: Socket) => void): void {

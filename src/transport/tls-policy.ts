@@ -60,7 +60,7 @@ export class TlsAuthenticator {
     return isSame;
   }
 
-  serverOptions(handshakeTimeoutMs: number): ServerOptions {
+  serverOptions(): ServerOptions {
     return {
       ...this.policy.credentials.toTlsMaterial(),
       // `verifyInbound` verifies the certificate instead, so that a rejected client can be given the reason.
@@ -71,7 +71,6 @@ export class TlsAuthenticator {
       ALPNProtocols: [alpnProtocols.member, alpnProtocols.client, 'h2'],
       // A connection is verified only once. Renegotiation could swap the certificate or stall responses.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
-      handshakeTimeout: handshakeTimeoutMs,
     };
   }
 

@@ -325,6 +325,29 @@ describe('an inbound connection', () => {
     expect(response).toMatch(/^HTTP\/1.1 400 /);
   });
 
+  test('completes a handshake that a pause of the process interrupted', async () => {
+    const httpTimeoutMs = 1_000;
+    const node = await startNode({ tls: policyOf(n1), limits: { httpTimeoutMs } });
+    const socket = connect({ port: node.port, host: '127.0.0.1', rejectUnauthorized: false, ...orders });
+    closers.push(() => socket.destroy());
+    let response = '';
+    socket.on('error', () => undefined).on('data', (data) => (response += data.toString()));
+    // The first secret is derived from the server's response, so the server is then waiting for the client.
+    socket.once('keylog', () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, httpTimeoutMs + 100));
+    socket.write(upgradeRequest('/client'));
+    await until(() => socket.closed || response !== '', 'a response');
+    expect(response).toMatch(/^HTTP\/1.1 101 /);
+  });
+
+  test('is closed if it stops in the middle of its handshake', async () => {
+    const node = await startNode({ tls: policyOf(n1), limits: { httpTimeoutMs: 300 } });
+    const socket = connectPlain({ port: node.port, host: '127.0.0.1' }).on('error', () => undefined);
+    closers.push(() => socket.destroy());
+    socket.resume().write(Uint8Array.of(22, 3, 1));
+    await until(() => socket.closed, 'the connection to close');
+    await until(() => node.network.unauthenticatedCount === 0, 'no unauthenticated connections');
+  });
+
   test('is closed if it stays silent, before or after the handshake', async () => {
     const node = await startNode({ tls: policyOf(n1), limits: { httpTimeoutMs: 300 } });
     const silent = await openClient(node.address).catch((error: Error) => error);
