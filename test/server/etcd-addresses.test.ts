@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { findOwnEtcdEndpoint, resolveEtcdAddress } from '../../src/server/cluster/etcd-addresses.js';
+import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import type { EtcdConfig } from '../../src/server/config/etcd.js';
 import type { EtcdEndpoint } from '../../src/wire/peers/frames.js';
 
@@ -45,4 +46,17 @@ test.for<[EtcdConfig, address: string, announced: EtcdEndpoint | undefined, expe
   [{ advertise: {} }, 'b:7401', undefined, 'b:7401'],
 ])('with %j, a peer at %s that has announced %j is listed at %s', ([config, address, announced, expected]) => {
   expect(listedAddress(config, own.address, { nodeId: 'constructor', address }, announced)).toBe(expected);
+});
+
+test('a cluster file with a mistyped name in etcd.advertise is rejected', () => {
+  const members = ['n1', 'n2'].map((id) => ({ id, address: `${id}:7401` }));
+  const parse = (...names: string[]) => {
+    const advertise = Object.fromEntries(names.map((name) => [name, 'outside:1']));
+    return Object.keys(parseClusterConfig({ members, etcd: { advertise } }, 'file').etcd?.advertise ?? {});
+  };
+  expect(() => parse('n1', 'N2')).toThrow(
+    'file: etcd.advertise names "N2", which is not in members, and has no address for n2;',
+  );
+  expect(parse('n1')).toEqual(['n1']);
+  expect(parse('n1', 'n2', 'joins-later')).toEqual(['n1', 'n2', 'joins-later']);
 });

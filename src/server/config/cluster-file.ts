@@ -18,7 +18,7 @@ import { findAddressProblem } from './address.js';
 import { auditSchema, type AuditConfig } from './audit.js';
 import { backupSchema, type BackupConfig } from './backup.js';
 import { readCgroupMemoryLimit } from './cgroup.js';
-import { etcdSchema, type EtcdConfig } from './etcd.js';
+import { etcdSchema, findAdvertiseProblem, type EtcdConfig } from './etcd.js';
 import { httpSchema, type HttpConfig } from './http.js';
 import { jwtSchema, type JwtConfig } from './jwt.js';
 import { defaultBufferedBytesMax, splitMemoryBudget } from './memory-budget.js';
@@ -257,6 +257,11 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
       seen.set(member[name], position);
     });
   }
+  const advertiseProblem = findAdvertiseProblem(
+    parsed.data.etcd,
+    members.map(({ id }) => id),
+  );
+  if (advertiseProblem !== undefined) throw new KvorumError('CONFIG', `${source}: etcd.advertise ${advertiseProblem}`);
   let node: NodeConfig;
   try {
     node = resolveNodeConfig(parsed.data, memoryBudgetBytes);

@@ -67,6 +67,18 @@ export const etcdSchema = z.strictObject({
   progressMs: integerSchema(100, 3_600_000).optional(),
 });
 
+/**
+ * Describes a mistyped name in `advertise`. A name that is not among `memberIds` is accepted only if every member has an
+ * entry, because it may then belong to a node that joins later.
+ */
+export function findAdvertiseProblem(config: EtcdConfig | undefined, memberIds: readonly string[]): string | undefined {
+  const names = typeof config?.advertise === 'object' ? Object.keys(config.advertise) : [];
+  const unknown = names.find((name) => !memberIds.includes(name));
+  const missing = memberIds.filter((id) => !names.includes(id));
+  if (unknown === undefined || missing.length === 0) return undefined;
+  return `names ${JSON.stringify(unknown)}, which is not in members, and has no address for ${missing.join(', ')}; correct the name, or give every member an address`;
+}
+
 /** The second address that a node listening on `listen` binds, if there is one. */
 export function etcdListenAddress(config: EtcdConfig | undefined, listen: string): string | undefined {
   if (config?.listen === undefined || config.enabled === false) return undefined;
