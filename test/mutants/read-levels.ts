@@ -84,8 +84,8 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: 'this.options.clock.nowMs() - this.freshAsOfMs <=',
-        replace: 'Math.min(0, -this.freshAsOfMs) <=',
+        find: 'this.options.clock.nowMs() - this.rounds.freshAsOfMs <=',
+        replace: 'Math.min(0, -this.rounds.freshAsOfMs) <=',
       },
     ],
   },

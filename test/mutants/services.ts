@@ -109,9 +109,9 @@ export const serviceMutants: readonly Mutant[] = [
     name: 'a confirmed read does not wait until its index is applied',
     edits: [
       {
-        file: 'server/api/reads.ts',
-        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.markBatchReady(batch);',
-        replace: 'if (readIndex >= 0) this.markBatchReady(batch);',
+        file: 'server/api/read-index-rounds.ts',
+        find: 'if (readIndex <= this.options.stateMachine.appliedIndex) this.completeRound(round);',
+        replace: 'if (readIndex >= 0) this.completeRound(round);',
       },
     ],
   },

@@ -1,10 +1,9 @@
-// Serves reads. A linearizable read joins this node's next ReadIndex round (§6.4), on the leader or a
-// follower, and is served from local state once that index is applied. No read sees state older than its
+// Serves reads. A linearizable read first waits for this node's next ReadIndex round (read-index-rounds.ts), on
+// the leader or a follower, and is then executed against the local state. No read sees state older than its
 // consistency level allows.
 
-import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
-import type { Clock, Millis, TimerHandle, NodeTimers } from '../../base/env.js';
+import type { Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
@@ -18,24 +17,17 @@ import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
 import { DiskGets } from './disk-gets.js';
 import { buildLeaseKeysResponse, buildLeasesResponse, type LeaseSource } from './lease-responses.js';
+import { ReadIndexRounds, type ReadIndexRoundsOptions, type RoundMember } from './read-index-rounds.js';
 import { runScan, type ScanRequest } from './scans.js';
-import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
+import type { SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
-interface PendingRead {
+interface PendingRead extends RoundMember {
   readonly caller: Caller;
   readonly frame: ReadFrame;
   readonly deadlineMs: Millis;
-  /** A read that still waits at this time is rejected, so that the client can try another node. */
-  readonly rejectAtMs: Millis;
-  /**
-   * Confirmed by the leader lease rather than a quorum. The lease must still hold when the response is sent.
-   */
-  usesLeaderLease: boolean;
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
-  /** The phase times of the read's ReadIndex round, for the slow-request log. */
-  readIndexTimes: ReadIndexTimes | undefined;
 }
 
 /** A get that waits for the disk. */
@@ -46,47 +38,18 @@ interface DiskGet {
   readonly rejectAtMs: Millis;
 }
 
-/** Reads that share one ReadIndex. */
-interface ReadIndexBatch {
-  readonly requestId: number;
-  reads: PendingRead[];
-  readonly startedMs: Millis;
-  readonly times: ReadIndexTimes;
-}
-
-/** A confirmed round whose read index is not applied yet. */
-interface ConfirmedReadBatch {
-  readonly readIndex: LogIndex;
-  readonly batch: ReadIndexBatch;
-}
-
-export interface ReadsOptions {
+export interface ReadsOptions extends ReadIndexRoundsOptions {
   readonly stateMachine: StateMachine;
   readonly access: AccessChecks;
-  readonly clock: Clock;
   readonly timers: NodeTimers;
   readonly pendingReadsMax: number;
   readonly sliceMs: Millis;
   readonly slowRequests?: Pick<SlowRequests, 'nowMs' | 'onReadFinished'> | undefined;
   /**
-   * The first ReadIndex request id. It is random, so that a response meant for an earlier process of this
-   * node is not mistaken for a current one.
-   */
-  readonly firstRequestId: number;
-  /**
-   * Requests a ReadIndex from the Raft core. `confirmReads` or `failReads` follows. With `mayUseLease`, a leader that
-   * holds its lease may confirm immediately.
-   */
-  requestReadIndex(requestId: number, mayUseLease: boolean): void;
-  /** Whether this node holds the leader lease now. */
-  holdsLeaderLease(): boolean;
-  /**
    * The running cluster time if this node leads. On other nodes, the remaining TTL of client leases is
    * measured from the cluster time of the last applied entry.
    */
   leaderTimeMs?(): Millis | undefined;
-  /** Requests a call to `flush` at the end of this tick. */
-  scheduleFlush(): void;
 }
 
 /** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
@@ -117,13 +80,7 @@ const deadlineCheckIntervalMs = 50;
 
 export class Reads {
   private readonly options: ReadsOptions;
-  private nextBatchReads: PendingRead[] = [];
-  /** Reads for which the leader lease is enough. */
-  private nextLeaderLeaseReads: PendingRead[] = [];
-  private readonly batchesByRequestId = new AscendingMap<ReadIndexBatch>();
-  private lastRequestId: number;
-  /** Confirmed rounds whose read index is not applied yet. */
-  private batchesAwaitingApply: ConfirmedReadBatch[] = [];
+  private readonly rounds: ReadIndexRounds<PendingRead>;
   private readsAwaitingRevision: PendingRead[] = [];
   private readonly revisionWaitCountByCaller = new Map<Caller, number>();
   private readyReads: PendingRead[] = [];
@@ -135,8 +92,6 @@ export class Reads {
   private tickBudgetBytes = inlineBytesPerTickMax;
   private pendingCount = 0;
   private leaseReadCount = 0;
-  /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
-  private freshAsOfMs = -Infinity;
   private isSliceScheduled = false;
   private revisionTimer: TimerHandle | undefined;
   private deadlineTimer: TimerHandle | undefined;
@@ -144,7 +99,12 @@ export class Reads {
 
   constructor(options: ReadsOptions) {
     this.options = options;
-    this.lastRequestId = options.firstRequestId;
+    this.rounds = new ReadIndexRounds(options, {
+      onReady: (reads) => {
+        for (const read of reads) this.readyReads.push(read);
+      },
+      onRejected: (read, code, message) => this.finish(read, errorFrame(read.frame, code, message)),
+    });
     this.heavyReads = new HeavyReads(options);
     this.diskGets = new DiskGets({
       stateMachine: options.stateMachine,
@@ -215,12 +175,7 @@ export class Reads {
       this.scheduleReadyReads();
       return;
     }
-    this.enqueue(read, frame.consistency.kind === 'leaderLease' ? this.nextLeaderLeaseReads : this.nextBatchReads);
-  }
-
-  private enqueue(read: PendingRead, into: PendingRead[]): void {
-    if (this.nextBatchReads.length + this.nextLeaderLeaseReads.length === 0) this.options.scheduleFlush();
-    into.push(read);
+    this.rounds.add(read, frame.consistency.kind === 'leaderLease');
   }
 
   /** Starts one ReadIndex round for all reads of this tick that need one. */
@@ -228,66 +183,22 @@ export class Reads {
     this.tickBudgetBytes = inlineBytesPerTickMax;
     this.heavyReads.retryQueued();
     if (this.isHalted) return;
-    const forLease = this.nextLeaderLeaseReads;
-    if (forLease.length > 0) {
-      this.nextLeaderLeaseReads = [];
-      if (this.options.holdsLeaderLease()) this.beginBatch(forLease, true);
-      else this.nextBatchReads.push(...forLease);
-    }
-    if (this.nextBatchReads.length === 0) return;
-    const { nextBatchReads } = this;
-    this.nextBatchReads = [];
-    this.beginBatch(nextBatchReads, false);
-  }
-
-  private beginBatch(reads: PendingRead[], mayUseLease: boolean): void {
-    const requestId = ++this.lastRequestId;
-    const startedMs = this.options.clock.nowMs();
-    const readIndexTimes = { startedMs, confirmedMs: undefined, appliedMs: undefined };
-    for (const read of reads) read.readIndexTimes = readIndexTimes;
-    this.batchesByRequestId.set(requestId, { requestId, reads, startedMs, times: readIndexTimes });
-    this.options.requestReadIndex(requestId, mayUseLease);
+    this.rounds.flush();
     this.armDeadlineTimer();
   }
 
   confirmReads(confirmed: readonly ConfirmedRead[]): void {
-    for (const { requestId, readIndex, isByLease = false } of confirmed) {
-      const batch = this.batchesByRequestId.get(requestId);
-      if (batch === undefined) continue;
-      this.batchesByRequestId.delete(requestId);
-      batch.times.confirmedMs = this.options.slowRequests?.nowMs();
-      if (isByLease) for (const read of batch.reads) read.usesLeaderLease = true;
-      if (readIndex <= this.options.stateMachine.appliedIndex) this.markBatchReady(batch);
-      else this.batchesAwaitingApply.push({ readIndex, batch });
-    }
-    this.armDeadlineTimer();
+    this.rounds.confirm(confirmed);
     this.scheduleReadyReads();
   }
 
   failReads(requestIds: readonly number[]): void {
-    for (const requestId of requestIds) {
-      const round = this.batchesByRequestId.get(requestId);
-      if (round === undefined) continue;
-      this.batchesByRequestId.delete(requestId);
-      for (const read of round.reads) {
-        this.finish(
-          read,
-          errorFrame(read.frame, 'NOT_LEADER', 'no leader confirmed the read; retry once a leader is elected'),
-        );
-      }
-    }
+    this.rounds.fail(requestIds);
   }
 
   /** Called when the state machine has applied `index`. */
   onIndexApplied(index: LogIndex): void {
-    if (this.batchesAwaitingApply.length > 0) {
-      const waiting = this.batchesAwaitingApply;
-      this.batchesAwaitingApply = [];
-      for (const entry of waiting) {
-        if (entry.readIndex <= index) this.markBatchReady(entry.batch);
-        else this.batchesAwaitingApply.push(entry);
-      }
-    }
+    this.rounds.onIndexApplied(index);
     if (this.readsAwaitingRevision.length > 0) {
       for (const read of this.readsAwaitingRevision) this.readyReads.push(read);
       this.readsAwaitingRevision = [];
@@ -312,35 +223,13 @@ export class Reads {
   /** Keeps a timer running to expire reads, as long as any read waits for confirmation, apply or the disk. */
   private armDeadlineTimer(): void {
     if (this.deadlineTimer !== undefined || this.isHalted) return;
-    if (
-      this.batchesByRequestId.size === 0 &&
-      this.batchesAwaitingApply.length === 0 &&
-      this.diskGets.pendingCount === 0
-    )
-      return;
+    if (this.rounds.pendingCount === 0 && this.diskGets.pendingCount === 0) return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
       if (this.isHalted) return;
-      this.rejectUnconfirmed();
-      this.rejectUnapplied();
+      this.rounds.rejectOverdue();
       this.rejectExpiredDiskGets();
       this.armDeadlineTimer();
-    });
-  }
-
-  private rejectUnconfirmed(): void {
-    for (const round of this.batchesByRequestId.values()) {
-      const isEmpty = this.rejectOverdue(round, () => 'no leader confirmed the read in time');
-      if (isEmpty) this.batchesByRequestId.delete(round.requestId);
-    }
-  }
-
-  private rejectUnapplied(): void {
-    const { stateMachine } = this.options;
-    this.batchesAwaitingApply = this.batchesAwaitingApply.filter(({ readIndex, batch }) => {
-      const reason = (): string =>
-        `this node has applied index ${stateMachine.appliedIndex}, but the read needs ${readIndex}`;
-      return !this.rejectOverdue(batch, reason);
     });
   }
 
@@ -354,18 +243,6 @@ export class Reads {
     }
   }
 
-  /** Rejects the round's overdue reads. Returns true if that empties the round. */
-  private rejectOverdue(round: ReadIndexBatch, reason: () => string): boolean {
-    const nowMs = this.options.clock.nowMs();
-    const late = round.reads.filter(({ rejectAtMs }) => rejectAtMs <= nowMs);
-    if (late.length === 0) return false;
-    round.reads = round.reads.filter(({ rejectAtMs }) => rejectAtMs > nowMs);
-    for (const read of late) {
-      this.finish(read, errorFrame(read.frame, 'UNAVAILABLE', `${reason()}; try another node`));
-    }
-    return round.reads.length === 0;
-  }
-
   /**
    * Whether the read can skip ReadIndex: always if `serializable`, and if `bounded` when the local state is
    * fresh enough.
@@ -375,19 +252,13 @@ export class Reads {
       case 'serializable':
         return true;
       case 'bounded':
-        return this.options.clock.nowMs() - this.freshAsOfMs <= frame.consistency.maxStalenessMs;
+        return this.options.clock.nowMs() - this.rounds.freshAsOfMs <= frame.consistency.maxStalenessMs;
       case 'linearizable':
       case 'leaderLease':
         return false;
       default:
         return assertNever(frame.consistency);
     }
-  }
-
-  private markBatchReady(round: ReadIndexBatch): void {
-    this.freshAsOfMs = Math.max(this.freshAsOfMs, round.startedMs);
-    round.times.appliedMs = this.options.slowRequests?.nowMs();
-    for (const read of round.reads) this.readyReads.push(read);
   }
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
@@ -639,7 +510,7 @@ export class Reads {
       // the read took. Otherwise repeat the read with a quorum round.
       if (!this.options.holdsLeaderLease()) {
         read.usesLeaderLease = false;
-        this.enqueue(read, this.nextBatchReads);
+        this.rounds.add(read, false);
         return;
       }
       this.leaseReadCount++;
