@@ -190,7 +190,7 @@ function createAccessGate(
   });
 }
 
-function createWatchHub({ context, readBarrier: readPoints }: ReplicaHandle): WatchHub {
+function createWatchHub({ context, readBarrier }: ReplicaHandle): WatchHub {
   const { env, config, stateMachine, fail } = context;
   return new WatchHub({
     stateMachine,
@@ -202,7 +202,8 @@ function createWatchHub({ context, readBarrier: readPoints }: ReplicaHandle): Wa
     reserveBytes: (bytes) => env.network.reserveOutput?.(bytes) ?? true,
     report: env.report,
     seed: randomUint32(env.entropy),
-    awaitReadBarrier: (reached) => readPoints.await(reached),
+    awaitReadBarrier: (reached) => readBarrier.await(reached),
+    freshness: readBarrier.freshness,
     onCorruption: fail,
   });
 }

@@ -84,8 +84,8 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/api/reads.ts',
-        find: 'this.options.clock.nowMs() - this.rounds.freshAsOfMs <=',
-        replace: 'Math.min(0, -this.rounds.freshAsOfMs) <=',
+        find: 'this.options.freshness.ageMs <=',
+        replace: '(Number.isFinite(this.options.freshness.ageMs) ? 0 : Infinity) <=',
       },
     ],
   },
@@ -94,5 +94,29 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'a read is sent to a follower before it has responded to a ping',
     test: { file: 'test/client/read-routing.test.ts', name: 'a node that has fallen silent is not tried' },
     edits: [{ file: 'client/engine/liveness.ts', find: 'this.receivedAtMs > sinceMs', replace: 'sinceMs > 0' }],
+  },
+  {
+    id: 'V9',
+    name: 'a read joins a round that was requested before it arrived',
+    test: { file: 'test/server/reads.test.ts', name: 'never join a round that was requested before they arrived' },
+    edits: [
+      {
+        file: 'server/api/read-index-rounds.ts',
+        find: '(mayUseLease ? this.nextLeaderLeaseReads : this.nextQuorumReads).push(read);',
+        replace: '(this.unconfirmedRoundsById.first?.reads ?? this.nextQuorumReads).push(read);',
+      },
+    ],
+  },
+  {
+    id: 'V10',
+    name: 'the state counts as fresh from the end of a round',
+    test: { file: 'test/server/reads.test.ts', name: 'make the state fresh as of the request of their round' },
+    edits: [
+      {
+        file: 'server/replica/freshness-clock.ts',
+        find: 'Math.max(this.freshAsOfMs, requestedMs)',
+        replace: 'Math.max(this.clock.nowMs(), requestedMs)',
+      },
+    ],
   },
 ];

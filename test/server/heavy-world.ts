@@ -9,6 +9,7 @@ import { Reads } from '../../src/server/api/reads.js';
 import { Requests } from '../../src/server/api/requests.js';
 import { StatusRequests } from '../../src/server/api/status-requests.js';
 import { SessionLimiter } from '../../src/server/api/session-limiter.js';
+import { FreshnessClock } from '../../src/server/replica/freshness-clock.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
@@ -63,6 +64,7 @@ export class HeavyWorld {
       stateMachine: this.machine,
       clock: this.time.clock,
       timers: this.time.timers,
+      freshness: new FreshnessClock(this.time.clock),
       pendingReadsMax: 65_536,
       sliceMs: 2,
       firstRequestId: 0,

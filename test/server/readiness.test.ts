@@ -70,6 +70,13 @@ describe('a node is ready', () => {
     expect([requested.length, reported.length]).toEqual([2, 2]);
   });
 
+  test('without a round of its own, while client reads keep the state fresh', () => {
+    const { request, requested, reported, state, readBarrier } = world();
+    readBarrier.freshness.onRoundCompleted(state.now - windowMs);
+    request();
+    expect([requested, reported]).toEqual([[], [undefined]]);
+  });
+
   test('only when the confirmed index is applied locally', () => {
     const { request, confirm, reported, state, readBarrier } = world();
     request();

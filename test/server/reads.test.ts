@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { StateMachine } from '../../src/kv/state-machine.js';
 import { Reads } from '../../src/server/api/reads.js';
+import { FreshnessClock } from '../../src/server/replica/freshness-clock.js';
 import type { CountRequest } from '../../src/wire/clients/requests.js';
 import { FakeCaller } from './websocket-world.js';
 import { openAccess } from './open-access.js';
@@ -28,10 +29,13 @@ function world() {
     appliedIndex: 1,
     count: (_query: unknown, done: Counted) => open.push(done),
   } as unknown as StateMachine;
+  const clock = { nowMs: () => now, wallMs: () => 0 };
+  const freshness = new FreshnessClock(clock);
   const reads = new Reads({
     access: openAccess,
     stateMachine,
-    clock: { nowMs: () => now, wallMs: () => 0 },
+    clock,
+    freshness,
     timers: {
       set: (delayMs, run) => timers.push({ dueMs: now + delayMs, run }),
       clear: () => undefined,
@@ -67,7 +71,7 @@ function world() {
       fireTimers();
     }
   };
-  return { reads, newCaller, open, answered, requested, leaseRequests, lease, settle, advance, pass };
+  return { reads, freshness, newCaller, open, answered, requested, leaseRequests, lease, settle, advance, pass };
 }
 
 function byLease(requestId: number): CountRequest {
@@ -197,6 +201,48 @@ describe('reads', () => {
     settle();
     expect(answered.length).toBe(1_100);
     expect(reads.pendingReadCount).toBe(0);
+  });
+
+  test('never join a round that was requested before they arrived', () => {
+    const { reads, newCaller, open, requested, settle } = world();
+    reads.submit(newCaller(), linearizable(1, 60_000));
+    reads.flush();
+    reads.submit(newCaller(), linearizable(2, 60_000));
+    reads.confirmReads([{ requestId: requested[0] ?? 0, readIndex: 1 }]);
+    settle();
+    expect(open.length).toBe(1);
+    reads.flush();
+    reads.confirmReads([{ requestId: requested[1] ?? 0, readIndex: 1 }]);
+    settle();
+    expect(open.length).toBe(2);
+  });
+
+  test('make the state fresh as of the request of their round, once its index is applied', () => {
+    const { reads, freshness, newCaller, requested, advance } = world();
+    reads.submit(newCaller(), linearizable(1, 60_000));
+    reads.flush();
+    advance(300);
+    reads.confirmReads([{ requestId: requested[0] ?? 0, readIndex: 5 }]);
+    expect(freshness.ageMs).toBe(Infinity);
+    advance(200);
+    reads.onIndexApplied(5);
+    expect(freshness.ageMs).toBe(500);
+  });
+
+  test('with bounded staleness need no round while a read barrier has left the state fresh enough', () => {
+    const { reads, freshness, newCaller, requested, advance } = world();
+    const read = (id: number): number => {
+      reads.submit(newCaller(), count(id, { consistency: { kind: 'bounded', maxStalenessMs: 100 } }));
+      reads.flush();
+      return requested.length;
+    };
+    freshness.onRoundCompleted(0);
+    // An older round that completes later does not set the clock back.
+    freshness.onRoundCompleted(-50);
+    advance(100);
+    expect(read(1)).toBe(0);
+    advance(1);
+    expect(read(2)).toBe(1);
   });
 
   describe('under a leader lease', () => {

@@ -45,6 +45,7 @@ export class WatchWorld {
       waitingBytesMax,
       reserveBytes: () => this.hasMemory,
       seed: 1,
+      freshness: { ageMs: 0 },
       awaitReadBarrier: (reached) => {
         let isWanted = true;
         this.time.timers.defer(() => {

@@ -2,6 +2,9 @@
 // round confirms the table. A request is denied only after such a round, because the missing right or token
 // may have just been created. Stale reads and open streams stay authorized only while such rounds keep
 // succeeding, because a partitioned node would never learn of a revocation.
+//
+// The guard does not use the replica's freshness clock. That clock also advances on reads under the leader lease,
+// and access control must not depend on the assumptions that a lease makes about clocks.
 
 import type { Clock, Millis, NodeTimers } from '../../base/env.js';
 import type { ReadBarrier } from '../replica/read-barrier.js';

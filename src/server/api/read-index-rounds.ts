@@ -10,6 +10,7 @@ import type { Clock, Millis } from '../../base/env.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
+import type { FreshnessClock } from '../replica/freshness-clock.js';
 import type { ReadIndexTimes, SlowRequests } from './slow-requests.js';
 
 /** What a round needs to know of a read, and what it records in it. */
@@ -27,6 +28,7 @@ export interface RoundMember {
 export interface ReadIndexRoundsOptions {
   readonly stateMachine: Pick<StateMachine, 'appliedIndex'>;
   readonly clock: Clock;
+  readonly freshness: FreshnessClock;
   readonly slowRequests?: Pick<SlowRequests, 'nowMs'> | undefined;
   /**
    * The first ReadIndex request id. It is random, so that a response meant for an earlier process of this
@@ -63,8 +65,6 @@ interface ConfirmedRound<Read> {
 }
 
 export class ReadIndexRounds<Read extends RoundMember> {
-  /** The start time of the newest round whose index is applied. The local state is at least this fresh. */
-  freshAsOfMs = -Infinity;
   private readonly options: ReadIndexRoundsOptions;
   private readonly outcomes: RoundOutcomes<Read>;
   private nextQuorumReads: Read[] = [];
@@ -161,7 +161,7 @@ export class ReadIndexRounds<Read extends RoundMember> {
   }
 
   private completeRound({ reads, times }: Round<Read>): void {
-    this.freshAsOfMs = Math.max(this.freshAsOfMs, times.startedMs);
+    this.options.freshness.onRoundCompleted(times.startedMs);
     times.appliedMs = this.options.slowRequests?.nowMs();
     this.outcomes.onReady(reads);
   }

@@ -252,7 +252,7 @@ export class Reads {
       case 'serializable':
         return true;
       case 'bounded':
-        return this.options.clock.nowMs() - this.rounds.freshAsOfMs <= frame.consistency.maxStalenessMs;
+        return this.options.freshness.ageMs <= frame.consistency.maxStalenessMs;
       case 'linearizable':
       case 'leaderLease':
         return false;

@@ -56,6 +56,7 @@ export class RequestService {
       stateMachine,
       clock,
       timers,
+      freshness: replica.readBarrier.freshness,
       pendingReadsMax: config.limits.pendingReadsMax,
       sliceMs: config.sliceMs,
       slowRequests: this.slowRequests,

@@ -8,6 +8,7 @@ import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
 import { firstBarrierRequestId } from '../../wire/peers/read-index-ids.js';
 import type { ReplicaContext } from './context.js';
+import { FreshnessClock } from './freshness-clock.js';
 
 export interface ReadBarrierContext {
   readonly env: { readonly clock: Pick<ReplicaContext['env']['clock'], 'nowMs'> };
@@ -29,6 +30,8 @@ interface PendingReadIndex {
 }
 
 export class ReadBarrier {
+  /** The replica's freshness clock, which the rounds of client reads advance too. */
+  readonly freshness: FreshnessClock;
   private readonly context: ReadBarrierContext;
   private lastRequestId: number;
   private pendingReadIndex: PendingReadIndex | undefined;
@@ -39,6 +42,7 @@ export class ReadBarrier {
   /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
   constructor(context: ReadBarrierContext, firstRequestId: number) {
     this.context = context;
+    this.freshness = new FreshnessClock(context.env.clock);
     this.lastRequestId = firstBarrierRequestId + firstRequestId;
   }
 
@@ -92,6 +96,7 @@ export class ReadBarrier {
     const { pendingReadIndex } = this;
     if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
     this.pendingReadIndex = undefined;
+    this.freshness.onRoundCompleted(pendingReadIndex.startedMs);
     for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.startedMs);
     this.beginReadIndex();
   }

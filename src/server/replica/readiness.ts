@@ -8,11 +8,13 @@ import type { ReplicaContext } from './context.js';
 import type { ReadBarrier } from './read-barrier.js';
 
 export interface ReadinessContext {
-  readonly env: { readonly [K in 'clock' | 'timers']: ReplicaContext['env'][K] };
+  readonly env: Pick<ReplicaContext['env'], 'timers'>;
   readonly config: { readonly raft: Pick<ReplicaContext['config']['raft'], 'electionTimeoutMsMax'> };
   readonly raft: Pick<ReplicaContext['raft'], 'commitIndex' | 'leaderId'>;
   readonly stateMachine: Pick<ReplicaContext['stateMachine'], 'appliedIndex'>;
 }
+
+type ReadinessBarrier = Pick<ReadBarrier, 'await' | 'awaitedIndex' | 'freshness'>;
 
 /** Receives `undefined` if the node is ready, or else the reason why not. */
 export type ReadinessCallback = (reason: string | undefined) => void;
@@ -25,14 +27,12 @@ const lagEntriesMax = 1_000;
 
 export class Readiness {
   private readonly context: ReadinessContext;
-  private readonly readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>;
+  private readonly readBarrier: ReadinessBarrier;
   private isBarrierPending = false;
-  /** The start time of the newest completed round. */
-  private lastRoundStartMs = -Infinity;
   private readonly timersByCallback = new Map<ReadinessCallback, TimerHandle>();
   private isHalted = false;
 
-  constructor(context: ReadinessContext, readBarrier: Pick<ReadBarrier, 'await' | 'awaitedIndex'>) {
+  constructor(context: ReadinessContext, readBarrier: ReadinessBarrier) {
     this.context = context;
     this.readBarrier = readBarrier;
   }
@@ -43,7 +43,7 @@ export class Readiness {
     if (this.isHalted) callback('the node is stopping or replacing its data');
     else if (raft.leaderId === undefined) callback('no leader is known');
     else if (this.lagReason !== undefined) callback(this.lagReason);
-    else if (this.isFresh(this.lastRoundStartMs)) callback(undefined);
+    else if (this.isFresh) callback(undefined);
     else {
       // Register before starting the round, which may be confirmed synchronously.
       this.timersByCallback.set(
@@ -69,17 +69,16 @@ export class Readiness {
     return lag > lagEntriesMax ? `${lag} committed entries are not applied here yet` : undefined;
   }
 
-  private isFresh(beganMs: Millis): boolean {
-    return this.context.env.clock.nowMs() - beganMs <= this.freshnessWindowMs;
+  private get isFresh(): boolean {
+    return this.readBarrier.freshness.ageMs <= this.freshnessWindowMs;
   }
 
   private awaitReadBarrier(): void {
     if (this.isBarrierPending) return;
     this.isBarrierPending = true;
-    this.readBarrier.await((beganMs) => {
+    this.readBarrier.await(() => {
       this.isBarrierPending = false;
-      this.lastRoundStartMs = beganMs;
-      if (this.isFresh(beganMs)) this.notifyAll(this.lagReason);
+      if (this.isFresh) this.notifyAll(this.lagReason);
       else if (this.timersByCallback.size > 0) this.awaitReadBarrier();
     });
   }

@@ -21,7 +21,7 @@ export interface ReplicaHandle {
   readonly context: ReplicaContext;
   readonly availability: Pick<Availability, 'assess' | 'hasReached' | 'probeStore' | 'onProbeMissed'>;
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
-  readonly readBarrier: Pick<ReadBarrier, 'await'>;
+  readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;

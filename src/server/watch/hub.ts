@@ -15,6 +15,7 @@ import { decodeWatchRequest, type WatchRequest } from '../../wire/clients/watche
 import type { NodeEvent } from '../events.js';
 import type { Caller } from '../api/caller.js';
 import type { StreamSink, StreamSource, StreamTopic } from '../api/streams.js';
+import type { FreshnessClock } from '../replica/freshness-clock.js';
 import { WatcherGroups } from './watcher-groups.js';
 import { encodePayload, type BatchSource, type EventBatch, type Payload } from './event-batch.js';
 import { WatchCatchUp } from './catch-up.js';
@@ -37,7 +38,7 @@ export interface WatchHubOptions {
   readonly sliceMs: Millis;
   /**
    * The interval between read barriers, which confirm through ReadIndex that this node is up to date. After
-   * twice this long without a confirmed barrier, watches are reported as stalled.
+   * twice this long without a completed round, watches are reported as stalled.
    */
   readonly readBarrierIntervalMs: Millis;
   /**
@@ -54,6 +55,7 @@ export interface WatchHubOptions {
    * cancels.
    */
   awaitReadBarrier(onReached: () => void): () => void;
+  readonly freshness: Pick<FreshnessClock, 'ageMs'>;
   readonly report: EventReporter<NodeEvent>;
   /** Called when the store cannot be read. */
   onCorruption(error: Error): void;
@@ -97,8 +99,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private progressTimer: TimerHandle | undefined;
   private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
   private cachedWatchStart: { readonly revision: Revision; readonly payload: Payload } | undefined;
-  /** When the newest confirmed read barrier was requested. */
-  private confirmedBarrierStartMs: Millis;
+  private barrierRequestedMs: Millis;
+  /** No stall is reported before this time, so that the first read barrier can complete. */
+  private stallGraceEndMs: Millis;
   private isBarrierPending = false;
   private isHalted = false;
 
@@ -106,7 +109,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     this.options = options;
     this.groups = new WatcherGroups(options.seed);
     this.syncedRevision = options.stateMachine.revision;
-    this.confirmedBarrierStartMs = options.clock.nowMs();
+    this.barrierRequestedMs = options.clock.nowMs();
+    this.stallGraceEndMs = this.barrierRequestedMs + 2 * options.readBarrierIntervalMs;
     this.source = {
       previousRecord: (version) => options.stateMachine.previousRecord(version),
       getOrEncodePayload: (cacheKey, bytes, frames) => {
@@ -414,8 +418,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   }
 
   private get isStalled(): boolean {
-    const { clock, readBarrierIntervalMs } = this.options;
-    return clock.nowMs() - this.confirmedBarrierStartMs > 2 * readBarrierIntervalMs;
+    const { clock, freshness, readBarrierIntervalMs } = this.options;
+    return freshness.ageMs > 2 * readBarrierIntervalMs && clock.nowMs() > this.stallGraceEndMs;
   }
 
   /**
@@ -425,19 +429,22 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private startReadBarriers(): void {
     const { clock, readBarrierIntervalMs } = this.options;
     if (this.isBarrierPending) return;
-    this.confirmedBarrierStartMs = Math.max(this.confirmedBarrierStartMs, clock.nowMs() - readBarrierIntervalMs);
+    this.stallGraceEndMs = Math.max(this.stallGraceEndMs, clock.nowMs() + readBarrierIntervalMs);
     this.runReadBarrierIfDue();
   }
 
-  /** Runs a read barrier when one is due, to check that this node is still up to date. */
+  /**
+   * Runs a read barrier when one is due, to check that this node is still up to date. It runs even while client
+   * reads keep the state fresh, because it also asks the leader for prompt commit notices.
+   */
   private runReadBarrierIfDue(): void {
     const { clock, readBarrierIntervalMs } = this.options;
-    const requestedMs = clock.nowMs();
-    if (this.isBarrierPending || requestedMs - this.confirmedBarrierStartMs < readBarrierIntervalMs) return;
+    const nowMs = clock.nowMs();
+    if (this.isBarrierPending || nowMs - this.barrierRequestedMs < readBarrierIntervalMs) return;
     this.isBarrierPending = true;
+    this.barrierRequestedMs = nowMs;
     this.options.awaitReadBarrier(() => {
       this.isBarrierPending = false;
-      this.confirmedBarrierStartMs = requestedMs;
     });
   }
 }
