@@ -171,6 +171,12 @@ export interface Backend {
   /** ReadIndex: resolves with this node's revision once it has applied all writes completed before the call. */
   readIndex(call: BackendCallOptions): Promise<Revision>;
 
+  /**
+   * Waits like `readIndex`, but without a read, so it needs no principal, and any number of calls can wait for an
+   * election at no cost. Rejects with `TIMEOUT`, or with `UNAVAILABLE` if the node stops or replaces its data.
+   */
+  awaitReadBarrier(timeoutMs: number): Promise<void>;
+
   /** Resolves once this node has applied `revision`, which must be committed, as that of a command's result is. */
   waitForRevision(revision: Revision, call: BackendCallOptions): Promise<void>;
 

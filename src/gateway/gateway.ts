@@ -33,6 +33,7 @@ import { EnginePool } from './engine-pool.js';
 import { PrincipalCallerPool } from './local-callers.js';
 import { LoginExtender } from './login-extender.js';
 import { QueryRunner } from './queries.js';
+import { awaitReadBarrier } from './read-barrier.js';
 import { checkCommand, validateTimeoutMs } from './validation.js';
 import { WatchRunner } from './watches.js';
 
@@ -87,6 +88,10 @@ export class Gateway implements Backend {
 
   async readIndex(call: BackendCallOptions): Promise<Revision> {
     return (await this.query(probeQuery, call)).revision;
+  }
+
+  awaitReadBarrier(timeoutMs: number): Promise<void> {
+    return this.trackWait(awaitReadBarrier(this.context, timeoutMs));
   }
 
   /**

@@ -266,6 +266,15 @@ export class ServerNode {
     else replica.readiness.check(verdict);
   }
 
+  /** See `ReadBarrier.await`. Without a replica, calls `onHalted` at once. The callbacks must not call the node. */
+  awaitReadBarrier(onReached: () => void, onHalted: () => void): () => void {
+    const { replica } = this;
+    let cancel = (): void => undefined;
+    if (replica === undefined || this.phase === 'stopped') onHalted();
+    else this.runGuarded(() => (cancel = replica.readBarrier.await(onReached, onHalted)));
+    return cancel;
+  }
+
   /** Queue sizes and connection counts for metrics. */
   get gauges(): NodeGauges {
     const none = { writes: 0, writeBytes: 0, reads: 0 };

@@ -30,6 +30,42 @@ async function start(seed = 1): Promise<{ leader: string; follower: string; back
   return { leader: cluster.leader ?? '', follower, backend: backendOf(cluster, follower) };
 }
 
+describe('the read barrier', () => {
+  const isolate = (node: string): void =>
+    cluster.partition(
+      [node],
+      cluster.nodes.filter((other) => other !== node),
+    );
+
+  test('passes once the node has applied the writes that it missed', async () => {
+    const { leader, follower, backend } = await start();
+    isolate(follower);
+    const { revision } = await backendOf(cluster, leader).execute(put('a'), call);
+    cluster.heal();
+    expect(backend.cluster()?.revision).toBeLessThan(revision);
+    await backend.awaitReadBarrier(7_000);
+    expect(backend.cluster()?.revision).toBe(revision);
+  });
+
+  test('gives each caller its own timeout', async () => {
+    const { follower, backend } = await start();
+    isolate(follower);
+    const patient = backend.awaitReadBarrier(60_000);
+    expect((await failure(backend.awaitReadBarrier(7_000))).code).toBe('TIMEOUT');
+    cluster.heal();
+    await patient;
+  });
+
+  test('fails with UNAVAILABLE when the node stops, and afterwards', async () => {
+    const { follower, backend } = await start();
+    isolate(follower);
+    const waits = [1, 2].map(() => failure(backend.awaitReadBarrier(60_000)));
+    cluster.machines.find(({ name }) => name === follower)?.node?.stop(() => undefined);
+    waits.push(failure(backend.awaitReadBarrier(60_000)));
+    expect((await Promise.all(waits)).map(({ code }) => code)).toEqual(Array(3).fill('UNAVAILABLE'));
+  });
+});
+
 describe('commands', () => {
   test('every node accepts a write, and every node reads it', async () => {
     await start();

@@ -175,13 +175,6 @@ export const etcdApiMutants: readonly Mutant[] = [
       'an isolated node ends its streams, with "no leader" only for hasleader',
     ],
     [
-      'a create request joins a read barrier that is already running',
-      'watch/shared-barrier.ts',
-      'of sharing) waiter.resolve();',
-      'of [...sharing, ...this.waiters.splice(0)]) waiter.resolve();',
-      'a create request never relies on a read barrier that began before it arrived',
-    ],
-    [
       'a create request relies on the read barrier of an earlier batch of its stream',
       'watch/stream.ts',
       'batch !== this.lastBatchPastReadBarrier',

@@ -119,4 +119,19 @@ export const readLevelMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'V11',
+    name: 'a caller joins a round of the read barrier that is already running',
+    test: {
+      file: 'test/server/readiness.test.ts',
+      name: 'never lets a caller join a round that began before its call',
+    },
+    edits: [
+      {
+        file: 'server/replica/read-barrier.ts',
+        find: 'this.queuedWaiters.add(waiter);',
+        replace: '(this.pendingReadIndex?.waiters ?? this.queuedWaiters).add(waiter);',
+      },
+    ],
+  },
 ];

@@ -47,6 +47,18 @@ function world() {
   };
 }
 
+describe('the read barrier', () => {
+  test('never lets a caller join a round that began before its call', () => {
+    const { readBarrier, requested, confirm } = world();
+    const reached: string[] = [];
+    for (const name of ['first', 'second', 'third']) readBarrier.await(() => reached.push(name));
+    confirm(5);
+    expect(reached).toEqual(['first']);
+    confirm(5);
+    expect([requested.length, reached]).toEqual([2, ['first', 'second', 'third']]);
+  });
+});
+
 describe('a node is ready', () => {
   test('when a round is confirmed and applied, and concurrent checks share the round', () => {
     const { request, requested, confirm, reported, timers } = world();

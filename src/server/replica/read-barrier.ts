@@ -1,7 +1,7 @@
 // A read barrier: waits until the local state includes everything that the cluster had committed at the time
 // of the call, using a ReadIndex round (§6.4). One round runs at a time. Callers that arrive during a round
 // share the next one, because a round that began before the call proves nothing. Rounds are retried until one
-// is confirmed, so a wait never fails.
+// is confirmed, so a wait fails only if the replica halts.
 
 import type { Millis } from '../../base/env.js';
 import type { ConfirmedRead } from '../../raft/io.js';
@@ -21,10 +21,15 @@ export interface ReadBarrierContext {
 /** `beganMs` is the start time of the confirming round. */
 export type BarrierCallback = (beganMs: Millis) => void;
 
+interface Waiter {
+  readonly onReached: BarrierCallback;
+  readonly onHalted: (() => void) | undefined;
+}
+
 interface PendingReadIndex {
   readonly requestId: number;
   readonly startedMs: Millis;
-  readonly callbacks: Set<BarrierCallback>;
+  readonly waiters: Set<Waiter>;
   /** Set once the round is confirmed: the index that must be applied locally. */
   readIndex: LogIndex | undefined;
 }
@@ -36,7 +41,7 @@ export class ReadBarrier {
   private lastRequestId: number;
   private pendingReadIndex: PendingReadIndex | undefined;
   /** Callers that arrived after the current round began. */
-  private queuedCallbacks = new Set<BarrierCallback>();
+  private queuedWaiters = new Set<Waiter>();
   private isHalted = false;
 
   /** `firstRequestId` is random, so that responses meant for an earlier process are ignored. */
@@ -52,16 +57,20 @@ export class ReadBarrier {
   }
 
   /**
-   * Calls `reached`, possibly synchronously, once the local state includes everything committed before this
-   * call. Returns a function that cancels the wait. Never calls back after `halt`.
+   * Calls `onReached`, possibly synchronously, once the local state includes everything committed before this
+   * call. If the replica halts first, calls `onHalted` instead. Returns a function that cancels the wait.
    */
-  await(reached: BarrierCallback): () => void {
-    if (this.isHalted) return () => undefined;
-    this.queuedCallbacks.add(reached);
+  await(onReached: BarrierCallback, onHalted?: () => void): () => void {
+    if (this.isHalted) {
+      onHalted?.();
+      return () => undefined;
+    }
+    const waiter = { onReached, onHalted };
+    this.queuedWaiters.add(waiter);
     this.beginReadIndex();
     return () => {
-      this.queuedCallbacks.delete(reached);
-      this.pendingReadIndex?.callbacks.delete(reached);
+      this.queuedWaiters.delete(waiter);
+      this.pendingReadIndex?.waiters.delete(waiter);
     };
   }
 
@@ -97,35 +106,36 @@ export class ReadBarrier {
     if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
     this.pendingReadIndex = undefined;
     this.freshness.onRoundCompleted(pendingReadIndex.startedMs);
-    for (const reached of pendingReadIndex.callbacks) reached(pendingReadIndex.startedMs);
+    for (const { onReached } of pendingReadIndex.waiters) onReached(pendingReadIndex.startedMs);
     this.beginReadIndex();
   }
 
   halt(): void {
     this.isHalted = true;
-    this.pendingReadIndex = undefined;
-    this.queuedCallbacks = new Set();
+    if (this.pendingReadIndex !== undefined) this.requeue(this.pendingReadIndex);
+    const waiters = this.queuedWaiters;
+    this.queuedWaiters = new Set();
+    for (const { onHalted } of waiters) onHalted?.();
   }
 
   private beginReadIndex(): void {
     const { env, raft, loop } = this.context;
-    const mayBegin =
-      this.pendingReadIndex === undefined && this.queuedCallbacks.size > 0 && raft.leaderId !== undefined;
+    const mayBegin = this.pendingReadIndex === undefined && this.queuedWaiters.size > 0 && raft.leaderId !== undefined;
     if (!mayBegin || this.isHalted) return;
     const requestId = ++this.lastRequestId;
     // Set before the step, which may confirm the round synchronously.
     this.pendingReadIndex = {
       requestId,
       startedMs: env.clock.nowMs(),
-      callbacks: this.queuedCallbacks,
+      waiters: this.queuedWaiters,
       readIndex: undefined,
     };
-    this.queuedCallbacks = new Set();
+    this.queuedWaiters = new Set();
     loop.step({ kind: 'readIndex', requestId });
   }
 
   private requeue(round: PendingReadIndex): void {
     this.pendingReadIndex = undefined;
-    this.queuedCallbacks = new Set([...round.callbacks, ...this.queuedCallbacks]);
+    this.queuedWaiters = new Set([...round.waiters, ...this.queuedWaiters]);
   }
 }

@@ -58,6 +58,7 @@ export interface ReplicaOptions extends ReplicaDependencies, InitRaftOptions {
 export class Replica implements RaftOutputHandler {
   readonly raft: Raft;
   readonly sender: SnapshotSender;
+  readonly readBarrier: ReadBarrier;
   readonly readiness: Readiness;
   readonly healthMonitor: HealthMonitor;
   readonly availability: Availability;
@@ -69,7 +70,6 @@ export class Replica implements RaftOutputHandler {
   private readonly services: ReplicaServices;
   private readonly clusterClock: ClusterClock;
   private readonly leaseGuard: LeaderLeaseGuard;
-  private readonly readBarrier: ReadBarrier;
   private readonly voterTiming: VoterTimingFeed;
   private tickTimer: TimerHandle | undefined;
   private readonly expiryProposer: ExpiryProposer;

@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
+import { RaftLoop } from '../../../src/server/replica/loop.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, pairs, untilVirtual, type Given, type Received, type TestStream } from './harness.js';
@@ -82,38 +83,38 @@ describe('creating and cancelling', () => {
   });
 
   test('create requests share read barriers, within a stream and between streams', async () => {
-    const readIndex = vi.spyOn(node.backend, 'readIndex');
+    const barrier = vi.spyOn(node.backend, 'awaitReadBarrier');
+    const steps = vi.spyOn(RaftLoop.prototype, 'step');
     const requests = Array.from({ length: 100 }, () => ({ create_request: { key: 'shared' } }));
     const opened = [1, 2, 3, 4].map(() => node.open('Watch.Watch').send(...requests));
     streams.push(...opened);
     for (const stream of opened)
       expect((await stream.take(100)).map(({ watch_id }) => Number(watch_id))).toEqual([...requests.keys()]);
-    expect(readIndex).toHaveBeenCalledTimes(2);
-    readIndex.mockRestore();
+    expect(barrier).toHaveBeenCalledTimes(4);
+    // The streams need two rounds. The watch hub may run one of its own.
+    expect(steps.mock.calls.filter(([{ kind }]) => kind === 'readIndex').length).toBeOneOf([2, 3]);
+    for (const spy of [barrier, steps]) spy.mockRestore();
   });
 
   test('a create request never relies on a read barrier that began before it arrived', async () => {
-    let finishFirst: ((revision: number) => void) | undefined;
-    const readIndex = vi.spyOn(node.backend, 'readIndex');
-    readIndex.mockImplementationOnce(() => new Promise((resolve) => (finishFirst = resolve)));
-    const first = watch({ key: 'late' });
-    await untilVirtual(cluster, () => finishFirst !== undefined);
-    const second = node.open('Watch.Watch').send({ create_request: { key: 'late' } });
-    streams.push(second);
-    await expectSilence(second, 20);
-    finishFirst?.(0);
-    await Promise.all([first.take(1), second.take(1)]);
-    expect(readIndex).toHaveBeenCalledTimes(2);
-    await first.send({ create_request: { key: 'late' } }).take(1);
-    expect(readIndex).toHaveBeenCalledTimes(3);
-    readIndex.mockRestore();
+    const barrier = vi.spyOn(node.backend, 'awaitReadBarrier');
+    const stream = watch({ key: 'late' });
+    await stream.take(1);
+    let pass: (() => void) | undefined;
+    barrier.mockImplementationOnce(() => new Promise((resolve) => (pass = resolve)));
+    stream.send({ create_request: { key: 'late' } });
+    await expectSilence(stream, 20);
+    pass?.();
+    await stream.take(1);
+    expect(barrier).toHaveBeenCalledTimes(2);
+    barrier.mockRestore();
   });
 
   test('all streams together create a limited number of watches per tick, and take turns', async () => {
     // Virtual time runs several ticks before promises settle, so this test runs the ticks itself.
     const ticks: (() => void)[] = [];
     const deferred = vi.spyOn(node.backend.env.timers, 'defer').mockImplementation((tick) => void ticks.push(tick));
-    const readIndex = vi.spyOn(node.backend, 'readIndex').mockResolvedValue(0);
+    const barrier = vi.spyOn(node.backend, 'awaitReadBarrier').mockResolvedValue();
     const opened = vi.spyOn(node.backend, 'watch');
     const requests = Array.from({ length: 3 }, () => ({ create_request: { key: 'crowd' } }));
     const crowd = Array.from({ length: 300 }, () => node.open('Watch.Watch').send(...requests));
@@ -124,7 +125,7 @@ describe('creating and cancelling', () => {
       totals.push(opened.mock.calls.length);
     } while (ticks.length > 0);
     const transports = opened.mock.calls.map(([, , , reader]) => reader.transport);
-    for (const spy of [opened, readIndex, deferred]) spy.mockRestore();
+    for (const spy of [opened, barrier, deferred]) spy.mockRestore();
     for (const stream of crowd) stream.cancel();
     expect(totals.slice(0, 4)).toEqual([256, 512, 768, 900]);
     expect(new Set(transports.slice(0, 512)).size).toBe(300);
@@ -329,13 +330,12 @@ describe('failures', () => {
 
   test.each([
     ['TIMEOUT', 'no leader'],
-    ['OVERLOADED', 'request timed out'],
-    ['DENIED', 'request timed out'],
-  ] as const)('with hasleader, a ReadIndex that fails with %s ends the stream with "%s"', async (code, text) => {
-    const readIndex = vi.spyOn(node.backend, 'readIndex').mockRejectedValueOnce(new KvorumError(code, 'failed'));
+    ['UNAVAILABLE', 'request timed out'],
+  ] as const)('with hasleader, a read barrier that fails with %s ends the stream with "%s"', async (code, text) => {
+    const barrier = vi.spyOn(node.backend, 'awaitReadBarrier').mockRejectedValueOnce(new KvorumError(code, 'failed'));
     const stream = node.open('Watch.Watch', { requiresLeader: true }).send({ create_request: { key: 'a' } });
     expect(await stream.ended()).toBe(`14 etcdserver: ${text}`);
-    readIndex.mockRestore();
+    barrier.mockRestore();
   });
 
   test('an isolated node ends its streams, with "no leader" only for hasleader', async () => {

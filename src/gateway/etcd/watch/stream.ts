@@ -2,18 +2,17 @@
 // handled one at a time, because clients match `created` responses to their requests by order.
 
 import type { TimerHandle } from '../../../base/env.js';
+import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchTransport } from '../../backend.js';
-import { gatewayPrincipal } from '../../context.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
-import { etcdErrors, toEtcdError, type EtcdError } from '../errors.js';
+import { etcdErrors, type EtcdError } from '../errors.js';
 import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
 import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { LargeRevisionPermit } from './assembly-permit.js';
 import { WatchCreationBudget } from './create-budget.js';
-import { SharedReadBarrier } from './shared-barrier.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
 /** The id in a response that concerns no single watch. */
@@ -32,19 +31,13 @@ const checksPerProgressInterval = 5;
 /** What all watch streams of a node share. */
 interface SharedWatchResources {
   readonly largeRevisionPermit: LargeRevisionPermit;
-  readonly readBarrier: SharedReadBarrier;
   readonly watchCreationBudget: WatchCreationBudget;
 }
 
 export function watchService(context: EtcdContext): Handlers {
-  const { clock, timers } = context.backend.env;
-  // The barrier reveals nothing, so it needs no credentials. Each watch has its own access check.
-  const readBarrier = new SharedReadBarrier(clock, backendTimeoutMs, (timeoutMs) =>
-    context.backend.readIndex({ principal: gatewayPrincipal, timeoutMs }),
-  );
+  const { timers } = context.backend.env;
   const shared = {
     largeRevisionPermit: new LargeRevisionPermit(),
-    readBarrier,
     watchCreationBudget: new WatchCreationBudget(timers),
   };
   return {
@@ -58,7 +51,6 @@ class WatchStream implements WatcherOwner, WatchTransport {
   readonly largeRevisionPermit: LargeRevisionPermit;
   readonly call: EtcdCall;
   readonly responses: ResponseStream<WatchResponse>;
-  private readonly readBarrier: SharedReadBarrier;
   private readonly watchCreationBudget: WatchCreationBudget;
   private readonly watchers = new Map<bigint, Watcher>();
   private readonly blockedWatchers = new Set<Watcher>();
@@ -78,7 +70,6 @@ class WatchStream implements WatcherOwner, WatchTransport {
   constructor(context: EtcdContext, shared: SharedWatchResources, call: EtcdCall, out: ResponseStream<WatchResponse>) {
     this.context = context;
     this.largeRevisionPermit = shared.largeRevisionPermit;
-    this.readBarrier = shared.readBarrier;
     this.watchCreationBudget = shared.watchCreationBudget;
     this.call = call;
     this.responses = out;
@@ -169,7 +160,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
       return this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
     // This node may lag, and "now" must include every write that has completed (etcd#20221).
     if (batch !== this.lastBatchPastReadBarrier && (start === 0 || start - 1 > context.cluster().revision)) {
-      await this.readIndex();
+      await this.awaitReadBarrier();
       this.lastBatchPastReadBarrier = batch;
     }
     const admission = this.watchCreationBudget.take();
@@ -183,13 +174,14 @@ class WatchStream implements WatcherOwner, WatchTransport {
     await watcher.open(span, after);
   }
 
-  private async readIndex(): Promise<void> {
+  /** The barrier reveals nothing, so it needs no credentials. Each watch has its own access check. */
+  private async awaitReadBarrier(): Promise<void> {
     try {
-      await this.readBarrier.wait();
+      await this.context.backend.awaitReadBarrier(backendTimeoutMs);
     } catch (error) {
       // The Go client gives up on "no leader", and resumes after any other UNAVAILABLE. It must resume if this
-      // node is only overloaded or stopping, or if its token has expired.
-      const isLeaderless = toEtcdError(error) === etcdErrors.timedOut;
+      // node is only stopping or replacing its data.
+      const isLeaderless = KvorumError.is(error, 'TIMEOUT');
       throw isLeaderless && this.call.requiresLeader ? etcdErrors.noLeader : etcdErrors.timedOut;
     }
   }
