@@ -1,12 +1,15 @@
 // npm run bench:run -- leases: measures the cost of leases and locks, on this machine.
 //
-//   npm run bench:run -- leases [locks] [line] [kept] [collections]
+//   npm run bench:run -- leases [locks] [line] [kept] [expiry] [collections]
 //                           [--leases 10000] [--ttl 10] [--seconds 10] [--hold 300]
+//                           [--expiring 50000] [--keys 1] [--due 30]
 //
 // locks: the time to acquire and release a lock, relative to a put, with a new and with an existing lease.
 // line: the time of each hand-over among 100 contenders for one lock, relative to a put.
 // kept: the put rate, node memory and number of lost leases while `--leases` leases of `--ttl` seconds are
 // kept alive. `--hold` extends that phase beyond the `--seconds` measured before and after it.
+// expiry: `--expiring` leases with `--keys` keys each get one deadline, `--due` seconds after the first grant. It reports
+// the time from that deadline until the last key is gone, the nodes' CPU time, and the puts of another client meanwhile.
 // collections: puts through a five-field zod schema, compared with plain puts of the same JSON.
 
 import { fork } from 'node:child_process';
@@ -15,7 +18,7 @@ import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { findLocalProcesses, measureMemory, CpuMeter, type NodeProcess } from '../src/cli/bench/processes.js';
 import { connect, type KvorumClient } from '../src/client/index.js';
-import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
+import { agreedStatus, cleanUpAll, connectTo, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { aWhile } from '../test/waiting.js';
 import type { LeaseClients, LeaseStats } from './lease-clients.js';
 
@@ -26,6 +29,9 @@ const { values, positionals } = parseArgs({
     hold: { type: 'string' },
     leases: { type: 'string', default: '10000' },
     ttl: { type: 'string', default: '10' },
+    expiring: { type: 'string', default: '50000' },
+    keys: { type: 'string', default: '1' },
+    due: { type: 'string', default: '30' },
   },
 });
 const seconds = Number(values.seconds);
@@ -160,6 +166,61 @@ async function kept(bench: Bench): Promise<void> {
   );
 }
 
+/** Grants leases with keys under `expiring/`. Returns an upper bound of their deadlines, which a grant's latency delays. */
+async function grantUntil(client: KvorumClient, deadlineMs: number, count: number, keysEach: number): Promise<number> {
+  const keysPerBatch = 500;
+  let latestMs = deadlineMs;
+  const grant = async (): Promise<number> => {
+    const remainingMs = Math.ceil(deadlineMs - performance.now());
+    if (remainingMs < 2_000) throw new Error('the leases were not granted well before their deadline; raise --due');
+    const id = await client.grantLease({ ttlMs: remainingMs });
+    latestMs = Math.max(latestMs, performance.now() + remainingMs);
+    return id;
+  };
+  for (let granted = 0; granted < count;) {
+    const length = Math.min(Math.ceil(keysPerBatch / keysEach), count - granted);
+    const puts = (await Promise.all(Array.from({ length }, grant))).flatMap((lease) =>
+      Array.from({ length: keysEach }, (_, at) => ({ put: `expiring/${lease}/${at}`, value: 'value', lease })),
+    );
+    for (let at = 0; at < puts.length; at += keysPerBatch) await client.batch(puts.slice(at, at + keysPerBatch));
+    granted += length;
+  }
+  return latestMs;
+}
+
+async function expiry({ client, endpoints, nodes }: Bench): Promise<void> {
+  const [count, keysEach] = [Number(values.expiring), Number(values.keys)];
+  const other = await connectTo(endpoints);
+  await other.put('bench/key', 'value');
+  const deadlineMs = performance.now() + Number(values.due) * 1_000;
+  const latestMs = await grantUntil(client, deadlineMs, count - 1, keysEach);
+  // Leases expire in the order of their deadlines. Polling the last one costs the nodes less than a count or a watch.
+  const last = await client.grantLease({ ttlMs: Math.ceil(latestMs - performance.now()) });
+  await client.put('expiring/last', 'value', { lease: last });
+  await aWhile(deadlineMs - performance.now());
+  const meter = new CpuMeter(nodes);
+  const putsMs: number[] = [];
+  const state = { isOver: false };
+  const writing = (async () => {
+    for (; !state.isOver; await aWhile(10)) putsMs.push(await timeMsOf(() => other.put('bench/key', 'value')));
+  })();
+  while ((await client.get('expiring/last')) !== undefined) await aWhile(10);
+  const goneMs = performance.now() - deadlineMs;
+  state.isOver = true;
+  await writing;
+  // Include the followers, which apply the last entry after the leader.
+  await agreedStatus(client);
+  const { processorMicrosecondsOf } = meter.read(1);
+  const left = await client.count({ prefix: 'expiring/' });
+  if (left > 0) throw new Error(`${left} keys have outlived the last lease`);
+  console.log(
+    `${count} leases with ${keysEach} keys each, due within ${(latestMs - deadlineMs).toFixed(0)} ms: ` +
+      `gone ${goneMs.toFixed(0)} ms after the first deadline; CPU time of the nodes ` +
+      `${nodes.map(({ id }) => (processorMicrosecondsOf[id] ?? NaN) / 1_000).join(', ')} ms; ` +
+      `${putsMs.length} puts meanwhile, p50 ${medianOf(putsMs).toFixed(0)} ms, slowest ${Math.max(...putsMs).toFixed(0)} ms`,
+  );
+}
+
 async function collections(bench: Bench): Promise<void> {
   const { client } = bench;
   const schema = z.object({
@@ -187,7 +248,7 @@ async function collections(bench: Bench): Promise<void> {
   );
 }
 
-const parts = { locks, line, kept, collections } as const;
+const parts = { locks, line, kept, expiry, collections } as const;
 const chosen = Object.entries(parts).filter(([name]) => positionals.length === 0 || positionals.includes(name));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
