@@ -104,7 +104,7 @@ it('records and their hash do not depend on when flushes and restarts happen', (
       for (const stored of [steady, disturbed]) {
         if (what === 'grant') stored.grant([id]);
         else if (what === 'keep') stored.keep([id], nowMs, nowMs >= raisedAt);
-        else if (stored.table.get(id) !== undefined) stored.table.remove(id);
+        else if (stored.table.get(id) !== undefined) stored.table.remove([id]);
       }
       if (after !== 'nothing') disturbed[after]();
     });

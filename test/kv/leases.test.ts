@@ -22,6 +22,24 @@ it('renewal restarts a lease’s TTL, and an ended lease cannot be renewed', () 
   expect(bench.machine.leasesAfter(0, 9)).toEqual([]);
 });
 
+it('leases expire by deadline and then by id, as many as fit into a command', () => {
+  const bench = new Bench();
+  // Ids of several lengths, in no order, which a sort as text would not order either.
+  const leases = Array.from({ length: 10_600 }, (_, at) => ({
+    leaseId: 1 + ((at * 7_919) % 10_607) ** 3,
+    ttlMs: [9_999, 10_000, 10_000, 9_000][at % 4] ?? 0,
+  }));
+  leases.push({ leaseId: 3, ttlMs: 10_001 });
+  bench.runAll(leases.map((lease) => ({ kind: 'grantLease', ...lease })));
+  const expiryOrder = leases.sort((a, b) => a.ttlMs - b.ttlMs || a.leaseId - b.leaseId).map(({ leaseId }) => leaseId);
+  const remainingIds = (): number[] | undefined => bench.machine.leasesAfter(0, Infinity)?.map(({ id }) => id);
+  bench.nowMs = 10_000;
+  bench.one({ kind: 'expireLeases' });
+  expect(remainingIds()).toEqual(expiryOrder.slice(10_000).sort((a, b) => a - b));
+  bench.one({ kind: 'expireLeases' });
+  expect(remainingIds()).toEqual([3]);
+});
+
 it('a guarded write is applied only while the lock has the named holder', () => {
   const bench = new Bench();
   let sequence = 0;

@@ -122,6 +122,15 @@ export const leaseMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'QE1',
+    name: 'leases with one deadline expire in the order of their grants, which a restart loses',
+    test: {
+      file: 'test/kv/leases.test.ts',
+      name: 'leases expire by deadline and then by id, as many as fit into a command',
+    },
+    edits: [{ file: table, find: 'of new Float64Array(ids).sort())', replace: 'of ids)' }],
+  },
+  {
     id: 'QP1',
     name: 'a restart loses the deadlines stored in pages',
     test: {

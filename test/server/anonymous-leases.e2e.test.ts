@@ -90,7 +90,7 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
         handleRequest: (_caller: unknown, { command }: { command: Uint8Array }) => {
           const { operation } = decodeClientCommand(command);
           requested.push(operation.kind);
-          if (operation.kind === 'revokeLease') table.remove(operation.leaseId);
+          if (operation.kind === 'revokeLease') table.remove([operation.leaseId]);
         },
       },
     },

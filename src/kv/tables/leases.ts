@@ -5,7 +5,7 @@
 // no faster than any clock. A lease must list every key whose latest version has its id, or that key would
 // never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
-import { countBelow } from '../../base/collections.js';
+import { appendTo, countBelow } from '../../base/collections.js';
 import { assertDefined } from '../../base/assert.js';
 import { asBuffer, allocatePooled, putUint64, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type ExecutedResultCode, type LeaseId, type PrincipalName } from '../commands.js';
@@ -66,6 +66,7 @@ const leaseOverheadBytes = 256;
 const keyOverheadBytes = 96;
 
 const uncachedCheckKeysMax = 8;
+const splicedIdsMax = 16;
 
 const idBytes = 8;
 const storeKeyLength = leasePrefix.length + idBytes;
@@ -201,22 +202,32 @@ export class LeaseTable implements ReplicatedTable {
     this.markKeyDirty(lease, key, true);
   }
 
-  /** The expired leases, earliest deadline first. */
-  expiredLeases(nowMs: number): readonly Lease[] {
-    const due: Lease[] = [];
-    for (const lease of this.leases.values()) if (lease.deadlineMs <= nowMs) due.push(lease);
-    return due.sort((a, b) => a.deadlineMs - b.deadlineMs || a.id - b.id);
+  /**
+   * The expired leases, ordered by deadline and then by id. This order is part of the format. They are sorted only
+   * as far as they are read, because one command may take few of them. The table must not change meanwhile.
+   */
+  *expiredLeases(nowMs: number): Generator<Lease> {
+    const idsByDeadline = new Map<number, LeaseId[]>();
+    for (const { id, deadlineMs } of this.leases.values()) {
+      if (deadlineMs <= nowMs) appendTo(idsByDeadline, deadlineMs, id);
+    }
+    for (const deadlineMs of new Float64Array(idsByDeadline.keys()).sort()) {
+      const ids = assertDefined(idsByDeadline.get(deadlineMs), 'the leases of a deadline');
+      for (const id of new Float64Array(ids).sort()) yield this.mustGet(id);
+    }
   }
 
-  /** Removes a lease whose keys have all been detached. */
-  remove(id: LeaseId): void {
-    const lease = this.mustGet(id);
-    this.leases.delete(id);
-    this.countsByOwner.add(lease.owner, -1);
-    this.deadlinePages.remove(lease);
-    this.sortedIds.splice(countBelow(this.sortedIds, id), 1);
-    this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner);
-    this.markDirty(lease);
+  /** Removes leases whose keys have all been detached. */
+  remove(ids: readonly LeaseId[]): void {
+    for (const id of ids) {
+      const lease = this.mustGet(id);
+      this.leases.delete(id);
+      this.countsByOwner.add(lease.owner, -1);
+      this.deadlinePages.remove(lease);
+      this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner);
+      this.markDirty(lease);
+    }
+    this.removeSortedIds(ids);
   }
 
   expire(): void {
@@ -281,6 +292,23 @@ export class LeaseTable implements ReplicatedTable {
     this.sortedIds.splice(countBelow(this.sortedIds, lease.id), 0, lease.id);
     this.memoryBytes += leaseOverheadBytes + ownerBytes(lease.owner);
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, lease.deadlineMs);
+  }
+
+  /** A splice moves half of all ids on average, so many ids are removed in one pass instead. */
+  private removeSortedIds(ids: readonly LeaseId[]): void {
+    const { sortedIds } = this;
+    if (ids.length <= splicedIdsMax) {
+      for (const id of ids) sortedIds.splice(countBelow(sortedIds, id), 1);
+      return;
+    }
+    const removed = new Float64Array(ids).sort();
+    let removedCount = 0;
+    let keptCount = 0;
+    for (const id of sortedIds) {
+      if (id === removed[removedCount]) removedCount++;
+      else sortedIds[keptCount++] = id;
+    }
+    sortedIds.length = keptCount;
   }
 
   private adjustKeyBytes(lease: LeaseState, key: ByteString, by: 1 | -1): void {

@@ -30,7 +30,7 @@ export class LeaseDeletion implements Prefetch {
     for (let i = 0; i < keysPerTickMax && !memtables.reader.hasBlocked; i++) {
       const key = this.keys[this.deletedCount];
       if (key === undefined) {
-        for (const { id } of this.leases) tables.leases.remove(id);
+        tables.leases.remove(this.leases.map(({ id }) => id));
         return true;
       }
       const existing = latestMetaIfLive(memtables.latestMeta(key));

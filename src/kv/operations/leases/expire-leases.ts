@@ -23,15 +23,17 @@ export const expireLeases: LeaderCommandRule<ExpireLeasesCommand> = {
  * Selects as many of the expired leases as fit the key limits of one command, but at least one. The next
  * command expires the rest.
  */
-function selectLeasesToExpire(due: readonly Lease[]): readonly Lease[] {
+function selectLeasesToExpire(due: Iterable<Lease>): readonly Lease[] {
   const { commandKeysMax, commandBytesMax } = kvLimits;
   let touched = 0;
   let bytes = 0;
-  const tooMany = due.findIndex(({ keys, keyBytes }, at) => {
+  const selected: Lease[] = [];
+  for (const lease of due) {
     // A lease without keys also costs time.
-    touched += 1 + keys.size;
-    bytes += keyBytes;
-    return at > 0 && (touched > commandKeysMax || bytes > commandBytesMax);
-  });
-  return tooMany < 0 ? due : due.slice(0, tooMany);
+    touched += 1 + lease.keys.size;
+    bytes += lease.keyBytes;
+    if (selected.length > 0 && (touched > commandKeysMax || bytes > commandBytesMax)) break;
+    selected.push(lease);
+  }
+  return selected;
 }
