@@ -272,6 +272,11 @@ describe('applying on a slow store', () => {
     expect(found).toMatchObject({ blockedReads: 33, blockedPerTickMax: 1, slicesBetweenEntries: 3 });
   });
 
+  test('long entries that follow each other leave moments for a flush on a fast store too', () => {
+    const entries = [[transaction(increments)], [{ kind: 'revokeLease', leaseId }]] as const;
+    expect(apply(entries, 'none')).toMatchObject({ slicesBetweenEntries: 2 });
+  });
+
   test('a prefetch is renewed after a flush, so that flushed memtables do not accumulate', () => {
     const entries = Array.from({ length: 305 }, (_, at) => [transaction(increments.slice(at % 7, (at % 7) + 2))]);
     const found = apply(entries, 'both', 0, 10);

@@ -78,8 +78,8 @@ export class Applier {
     entries: undefined,
     command: undefined,
   };
-  /** The current entry has yielded while the store was slow. */
-  private hasYieldedToDisk = false;
+  /** The current entry has yielded to the event loop. */
+  private hasYielded = false;
   /** A timer will run a slice. It may outlast the stage in which it was set. */
   private isSliceScheduled = false;
   private onStopped: (() => void) | undefined;
@@ -178,10 +178,8 @@ export class Applier {
       return true;
     }
     if (step.kind === 'more') {
-      if (stateMachine.isStoreSlow) {
-        this.hasYieldedToDisk = true;
-        this.prefetch('command', stateMachine.upcomingLookups());
-      }
+      this.hasYielded = true;
+      if (stateMachine.isStoreSlow) this.prefetch('command', stateMachine.upcomingLookups());
       return false;
     }
     // A prefetch pins the memtables that are flushed while it is open, outside the memory budget. So it ends after a
@@ -196,8 +194,8 @@ export class Applier {
     this.host.onEntryApplied(entry.index, entry.term, step.results);
     if (this.onStopped !== undefined) this.notifyStopped();
     // A flush can start only between entries. If every slice ended within an entry, none would start.
-    const mayContinue = !this.hasYieldedToDisk;
-    this.hasYieldedToDisk = false;
+    const mayContinue = !this.hasYielded;
+    this.hasYielded = false;
     return mayContinue;
   }
 
