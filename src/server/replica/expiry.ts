@@ -1,8 +1,9 @@
 // Expires sessions, leases and old history, on the leader. When a session or lease is due by cluster time, or
 // history is too old or must give way to a full disk, the leader proposes an entry that expires or compacts it. Each replica checks the
 // deadlines again when it applies the entry. One such entry is in flight at a time, and an idle cluster
-// writes none.
+// writes none. These checks run once per heartbeat, except while more leases are due than one entry can expire.
 
+import type { Millis } from '../../base/env.js';
 import type { LeaderCommand } from '../../kv/commands.js';
 import type { LogIndex } from '../../raft/types.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
@@ -32,12 +33,17 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'formatSu
 const timestampIntervalMsMax = 1_000;
 const unloggedFractionMax = 1 / 60;
 
+interface ProposedEntry {
+  readonly index: LogIndex;
+  readonly clusterTimeMs: Millis;
+  readonly expiresLeases: boolean;
+}
+
 export class ExpiryProposer {
   private readonly context: ExpiryContext;
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'msSinceLoggedTimestamp' | 'nextEntryTimes'>;
   private readonly historyDropper: Pick<HistoryDropper, 'takeRevisionToCompact'> | undefined;
-  /** An entry is in flight. */
-  private isProposalInFlight = false;
+  private entryInFlight: ProposedEntry | undefined;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
   private isHalted = false;
@@ -55,7 +61,7 @@ export class ExpiryProposer {
   /** Resets the state, since the proposed entry may never be applied. */
   onLeadershipEnded(): void {
     this.hasLoggedTime = false;
-    this.isProposalInFlight = false;
+    this.entryInFlight = undefined;
   }
 
   halt(): void {
@@ -65,16 +71,33 @@ export class ExpiryProposer {
   /** Proposes an expiry entry if anything is due. */
   proposeIfDue(): void {
     const { raft, formatLevel } = this.context;
-    if (raft.role !== 'leader' || raft.isTransferring || this.isProposalInFlight) return;
+    if (raft.role !== 'leader' || raft.isTransferring || this.entryInFlight !== undefined) return;
     const commands = this.dueExpiryCommands();
     if (commands.length === 0 && !this.needsTimestampEntry()) return;
     const times = this.clusterClock.nextEntryTimes();
     const index = this.propose(encodeEntryPayload(times, formatLevel, commands.map(encodeCommand)));
     if (index === undefined) return;
     // The next entry waits until this one is applied or leadership is lost.
-    this.isProposalInFlight = true;
+    const expiresLeases = commands.some(({ kind }) => kind === 'expireLeases');
+    this.entryInFlight = { index, clusterTimeMs: times.clusterTimeMs, expiresLeases };
     this.hasLoggedTime = true;
-    this.awaitApplied(index);
+    this.awaitApplied(this.entryInFlight);
+  }
+
+  /**
+   * Proposes the next entry at once if the applied one has left leases that were already due at its time. Leases
+   * that became due since then wait for the next heartbeat, or a steady flow of them would cost a sync each.
+   *
+   * Entries are not pipelined. The writes and renewals that arrive while one is applied therefore precede the next
+   * in the log, and wait for one entry at most.
+   */
+  onIndexApplied(index: LogIndex): void {
+    const entry = this.entryInFlight;
+    if (this.isHalted || entry === undefined || !entry.expiresLeases || index < entry.index) return;
+    const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(entry.clusterTimeMs) ?? Infinity;
+    if (deadlineMs > entry.clusterTimeMs) return;
+    this.entryInFlight = undefined;
+    this.proposeIfDue();
   }
 
   /**
@@ -115,12 +138,12 @@ export class ExpiryProposer {
     return result?.accepted === true ? result.firstIndex : undefined;
   }
 
-  private awaitApplied(index: LogIndex): void {
+  private awaitApplied(entry: ProposedEntry): void {
     const { raft, stateMachine, env, config } = this.context;
     env.timers.set(config.raft.heartbeatIntervalMs, () => {
-      if (this.isHalted) return;
-      if (stateMachine.appliedIndex >= index || raft.role !== 'leader') this.isProposalInFlight = false;
-      else this.awaitApplied(index);
+      if (this.isHalted || this.entryInFlight !== entry) return;
+      if (stateMachine.appliedIndex >= entry.index || raft.role !== 'leader') this.entryInFlight = undefined;
+      else this.awaitApplied(entry);
     });
   }
 }

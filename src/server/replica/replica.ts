@@ -366,6 +366,7 @@ export class Replica implements RaftOutputHandler {
         this.loop.step({ kind: 'applied', index });
         this.services.onRaftNotifiedOfApply();
         this.hashComparison.onIndexApplied(index);
+        this.expiryProposer.onIndexApplied(index);
       },
     });
   }
