@@ -2,6 +2,7 @@
 // callers for WebSocket connections, and other listeners create their own. There is one caller per connection,
 // not per request: requests are identified by an id passed alongside it.
 
+import { assert } from '../../base/assert.js';
 import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { identityUri } from '../../certificates/identity.js';
@@ -116,6 +117,7 @@ export class PendingRequests {
 
   /** Marks the request as finished. Returns false if it was cancelled. */
   end(requestId: number): boolean {
+    assert(this.waitingCount > 0, 'a connection got more responses than it has pending requests');
     const isWanted = this.cancelledIds.size === 0 || !this.cancelledIds.delete(requestId);
     this.waitingCount--;
     // Any remaining ids refer to requests that do not exist.

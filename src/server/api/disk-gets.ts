@@ -2,6 +2,7 @@
 // from the start, against the state of that moment, so it has the same guarantees as one that never waited.
 // Batches are filled round-robin by caller.
 
+import { assert } from '../../base/assert.js';
 import { FairQueue } from '../../base/fair-queue.js';
 import type { Lookup, StateMachine } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
@@ -63,6 +64,7 @@ export class DiskGets<Get> {
         if (error !== undefined) options.onStoreError(error);
         for (const get of batch) if (this.runningGets.delete(get)) options.resume(get, error);
         close();
+        assert(this.batchCount > 0, 'a batch of disk gets completed twice');
         this.batchCount--;
         this.startBatches();
       });

@@ -6,6 +6,7 @@
 // Every read gets exactly one response, and is aborted between pieces if its deadline passes or its caller
 // disconnects.
 
+import { assert } from '../../base/assert.js';
 import type { Clock, DoneCallback, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Throttle } from '../../kv/state-machine.js';
@@ -175,9 +176,11 @@ export class HeavyReads {
       releaseBytes();
     };
     read.begin(throttle, () => {
+      assert(queue.runningCount > 0, 'a heavy read ended twice');
       releaseBytes();
       queue.runningCount--;
       this.runningCount--;
+      assert(this.runningCount > 0 || this.inFlightReadBytes === 0, 'bytes are counted although no heavy read runs');
       this.dropIfEmpty(queue);
       this.retryQueued();
     });
@@ -231,6 +234,7 @@ export class HeavyReads {
   }
 
   private rejectAll(queue: CallerQueue, reads: readonly HeavyRead[], nowMs: Millis): void {
+    assert(this.waitingCount >= reads.length, 'more heavy reads were rejected than are queued');
     for (const read of reads) {
       this.waitingCount--;
       read.reject(abortReason(read, nowMs) ?? deadlineError(queue.caller));

@@ -3,6 +3,7 @@
 // client retries with the same session header, so the write is still applied once.
 
 import { AscendingMap } from '../../base/ascending-map.js';
+import { assert } from '../../base/assert.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import { createClientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
@@ -199,6 +200,8 @@ export class Proposals {
     this.commandCount--;
     this.commandBytes -= write.encodedCommand.length;
     this.growthBytes -= write.growthBytes ?? 0;
+    assert(this.commandCount >= 0, 'a pending write was released twice');
+    assert(this.commandCount > 0 || this.commandBytes === 0, 'bytes are counted although no write is pending');
   }
 }
 

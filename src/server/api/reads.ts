@@ -2,7 +2,7 @@
 // the leader or a follower, and is then executed against the local state. No read sees state older than its
 // consistency level allows.
 
-import { assertNever } from '../../base/assert.js';
+import { assert, assertNever } from '../../base/assert.js';
 import type { Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
@@ -497,6 +497,7 @@ export class Reads {
   }
 
   private finish(read: PendingRead, response: ResponseFrame): void {
+    assert(this.pendingCount > 0, 'a read was finished twice');
     const { access } = this.options;
     // If a right was revoked while the read waited or ran, the newest access table decides: the read is
     // authorized again.

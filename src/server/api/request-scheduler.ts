@@ -3,6 +3,7 @@
 // round-robin by connection. A connection with a long queue is paused, which applies backpressure to the
 // client. Frames of one connection stay in order, and none is handled after it has closed.
 
+import { assert } from '../../base/assert.js';
 import type { Timers } from '../../base/env.js';
 import type { ClientFrame } from '../../wire/clients/requests.js';
 import { decodeClientMessageLazily } from '../../wire/clients/request-codec.js';
@@ -189,6 +190,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   }
 
   private removeInbox(from: Connection, inbox: Inbox): void {
+    assert(inbox.bytes === 0 && inbox.frames === undefined, 'an empty inbox still counts bytes or a partial message');
     this.inboxes.delete(from);
     if (inbox.isPaused) this.options.resume(from);
   }

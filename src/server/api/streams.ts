@@ -3,6 +3,7 @@
 // disconnected, and does not delay others. Readers are served round-robin, as are the streams of one reader.
 // No frame is sent twice, out of order, or after the stream's end.
 
+import { assert } from '../../base/assert.js';
 import type { Clock, Millis, EventReporter } from '../../base/env.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -415,6 +416,7 @@ export class Streams {
     const { source, callerStreams, topic } = stream;
     if (source === undefined) return;
     stream.source = undefined;
+    assert(callerStreams.openCount > 0 && this.openCount > 0, 'more streams were closed than were opened');
     this.openCount--;
     callerStreams.openCount--;
     try {
