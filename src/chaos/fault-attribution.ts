@@ -1,6 +1,6 @@
 // For the report of a chaos run, determines which faults prevented a node from leading: a fault on the node
 // itself, or several faults that together cut it off from a majority. The effect of one fault on one node or
-// link is called an obstacle. This file has no side effects.
+// link is called an outage. This file has no side effects.
 
 import { appendTo } from '../base/collections.js';
 import { assertNever } from '../base/assert.js';
@@ -40,9 +40,9 @@ export class OutageIndex {
     this.outages = faults.filter(({ done }) => done === 'done').flatMap((fault) => this.outagesCausedBy(fault));
   }
 
-  /** Selects the obstacles that overlap the period, for point-in-time queries. */
+  /** Selects the outages that overlap the period, for point-in-time queries. */
   selectWindow(fromNs: number, toNs: number): OutageWindow {
-    const near = this.outages.filter((obstacle) => obstacle.fromNs <= toNs && obstacle.untilNs >= fromNs);
+    const near = this.outages.filter((outage) => outage.fromNs <= toNs && outage.untilNs >= fromNs);
     return new OutageWindow(near, this.nodes, this.clusterSize);
   }
 
@@ -61,7 +61,7 @@ export class OutageIndex {
     for (const phase of this.statePeriodsByNode.get(node) ?? []) {
       const [from, to] = [Math.max(phase.fromNs, fromNs), Math.min(phase.toNs, toNs)];
       if (phase.state !== 'down' || to <= from) continue;
-      const isHeld = own.some((obstacle) => obstacle.fromNs <= to && obstacle.untilNs >= from);
+      const isHeld = own.some((outage) => outage.fromNs <= to && outage.untilNs >= from);
       if (isHeld) duringFaultNs += to - from;
       else periodsNs.push(to - from);
     }
@@ -95,23 +95,23 @@ export class OutageIndex {
   }
 }
 
-/** The obstacles of one period, queried by point in time. */
+/** The outages of one period, queried by point in time. */
 export class OutageWindow {
   private readonly outages: readonly Outage[];
   private readonly nodes: readonly string[];
   private readonly clusterSize: number;
 
-  constructor(obstacles: readonly Outage[], nodes: readonly string[], size: number) {
-    this.outages = obstacles;
+  constructor(outages: readonly Outage[], nodes: readonly string[], size: number) {
+    this.outages = outages;
     this.nodes = nodes;
     this.clusterSize = size;
   }
 
   /**
-   * The times in the period at which an obstacle began or ended, ascending, including the period's bounds.
+   * The times in the period at which an outage began or ended, ascending, including the period's bounds.
    */
   outageBoundariesNs(fromNs: number, toNs: number): number[] {
-    const all = this.outages.flatMap((obstacle) => [obstacle.fromNs, obstacle.untilNs]);
+    const all = this.outages.flatMap((outage) => [outage.fromNs, outage.untilNs]);
     const inside = all.filter((ns) => ns > fromNs && ns < toNs);
     return [fromNs, ...new Set(inside.sort((a, b) => a - b)), toNs];
   }
@@ -144,6 +144,6 @@ export class OutageWindow {
   }
 }
 
-function distinctFaults(obstacles: readonly Outage[]): FaultRecord[] {
-  return [...new Set(obstacles.map(({ fault }) => fault))];
+function distinctFaults(outages: readonly Outage[]): FaultRecord[] {
+  return [...new Set(outages.map(({ fault }) => fault))];
 }

@@ -142,11 +142,11 @@ export class GatewayEngine extends ClientEngine {
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */
   protected override findRejection(request: PendingRequest): KvorumError | undefined {
-    const obstacle = requestTraits(request.request).isMutation
+    const warning = requestTraits(request.request).isMutation
       ? this.gatewayContext.node.leaderVersionWarning
       : undefined;
-    if (obstacle === undefined) return super.findRejection(request);
-    return new KvorumError('UNAVAILABLE', obstacle, { details: { cause: 'UNSUPPORTED' } });
+    if (warning === undefined) return super.findRejection(request);
+    return new KvorumError('UNAVAILABLE', warning, { details: { cause: 'UNSUPPORTED' } });
   }
 
   /**

@@ -19,7 +19,7 @@ export interface ChaosStats {
   readonly acknowledgedByKind: Readonly<Partial<Record<HistoryKind, number>>>;
   /** Conditional writes that failed because another client had written. */
   readonly conflicts: number;
-  /** Acknowledged writes that were in flight during a leader change. */
+  /** Acknowledged writes that were in flight during a leader change. Reports publish this name. */
   readonly carriedOver: number;
   readonly clients: number;
   readonly keys: number;

@@ -12,7 +12,7 @@ const unfinishedStates: readonly TaskState[] = ['ready', 'delayed', 'waiting', '
 export type Statuses = ReadonlyMap<string, TaskStatus>;
 
 /** A reason for which a task cannot end: its cause and the task that needs the operator, such as `dead a/t1`. */
-interface Obstacles {
+interface Blockers {
   readonly certain: Set<string>;
   /** Tasks that no worker could run, but that wait for something else at the moment. */
   readonly possible: Set<string>;
@@ -51,9 +51,9 @@ function checkStatus(world: World, statuses: Statuses, task: ModelTask, status: 
     if (status.error === undefined) return 'shows no error';
     return state === 'dead' || hasReasonToBeStuck(world, task, status) ? undefined : 'is stuck without a reason';
   }
-  const obstacles: Obstacles = { certain: new Set(), possible: new Set(), active: new Set() };
-  findObstacles(world, statuses, [task], obstacles);
-  const { certain, possible, active } = obstacles;
+  const blockers: Blockers = { certain: new Set(), possible: new Set(), active: new Set() };
+  findBlockers(world, statuses, [task], blockers);
+  const { certain, possible, active } = blockers;
   if (active.size > 0) return `waits for ${[...active].join(', ')}, which has neither ended nor shows why`;
   if (blockedBy === undefined)
     return certain.size === 0 ? undefined : `looks healthy, but is blocked by ${[...certain].join(', ')}`;
@@ -62,7 +62,7 @@ function checkStatus(world: World, statuses: Statuses, task: ModelTask, status: 
 }
 
 /** `path` leads from the task that is being checked to the one to examine. */
-function findObstacles(world: World, statuses: Statuses, path: readonly ModelTask[], found: Obstacles): void {
+function findBlockers(world: World, statuses: Statuses, path: readonly ModelTask[], found: Blockers): void {
   const { model, kv } = world;
   const task = path.at(-1) as ModelTask;
   const status = statuses.get(task.name);
@@ -80,7 +80,7 @@ function findObstacles(world: World, statuses: Statuses, path: readonly ModelTas
   const lacksCode = fittingWorkers(world, task, status).length === 0;
   if (lacksCode) (isWaiting ? found.possible : found.certain).add(`code ${task.name}`);
   else if (!isWaiting) found.active.add(task.name);
-  for (const next of awaited) findObstacles(world, statuses, [...path, next], found);
+  for (const next of awaited) findBlockers(world, statuses, [...path, next], found);
 }
 
 function fittingWorkers({ workers }: World, task: ModelTask, { code = 1 }: TaskStatus): World['workers'] {
