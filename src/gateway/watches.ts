@@ -6,6 +6,7 @@
 
 import type { Millis, TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
+import { ScheduledCall } from '../base/scheduled-call.js';
 import { errorFromResponse, createRejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
@@ -147,7 +148,7 @@ export class WatchRunner {
   private readonly heldWatches = new Set<LocalWatch>();
   private holdTimer: TimerHandle | undefined;
   private busyUntilMs: Millis = -Infinity;
-  private isDeliveryScheduled = false;
+  private readonly deliveryCall = new ScheduledCall(() => this.deliverReady(deliveriesPerTickMax));
 
   constructor(context: GatewayContext, callerPool: PrincipalCallerPool) {
     this.context = context;
@@ -250,12 +251,7 @@ export class WatchRunner {
   }
 
   private deliverLater(): void {
-    if (this.isDeliveryScheduled) return;
-    this.isDeliveryScheduled = true;
-    this.context.env.timers.defer(() => {
-      this.isDeliveryScheduled = false;
-      this.deliverReady(deliveriesPerTickMax);
-    });
+    this.deliveryCall.defer(this.context.env.timers);
   }
 
   /** Passes all queued events to their readers. */

@@ -6,6 +6,7 @@ import type { NetworkHandler, NodeId } from '../base/env.js';
 import { assertNever } from '../base/assert.js';
 import type { DurationHistogram } from '../base/histogram.js';
 import { KvorumError } from '../base/errors.js';
+import { ScheduledCall } from '../base/scheduled-call.js';
 import type { FormatSupport } from '../kv/format-level.js';
 import type { StateMachine } from '../kv/state-machine.js';
 import type { StoreManager } from '../kv/store.js';
@@ -137,7 +138,7 @@ export class ServerNode {
   private nonServingReplica: Replica | undefined;
   private phase: Phase = 'started';
   private isDraining = false;
-  private isFlushScheduled = false;
+  private readonly flushCall = new ScheduledCall(() => this.flush());
   private readonly stopCallbacks: (() => void)[] = [];
 
   constructor(options: NodeOptions) {
@@ -706,12 +707,7 @@ export class ServerNode {
    * round and one message per connection.
    */
   private scheduleFlush(): void {
-    if (this.isFlushScheduled) return;
-    this.isFlushScheduled = true;
-    this.env.timers.atTickEnd(() => {
-      this.isFlushScheduled = false;
-      this.flush();
-    });
+    this.flushCall.atTickEnd(this.env.timers);
   }
 
   private flush(): void {

@@ -4,6 +4,7 @@
 // for the node's version.
 
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { Connection } from './connection.js';
 import type { Connections } from './connections.js';
@@ -26,9 +27,7 @@ export class RequestSender {
   private readonly failRequest: (request: PendingRequest, error: KvorumError) => void;
   private readonly congestionTimer: Timer;
   private readonly suspendDetector: SuspendDetector;
-  private readonly deferredSend = (): void => this.sendQueued();
-  private isSendScheduled = false;
-  private isStopped = false;
+  private readonly sendCall = new ScheduledCall(() => this.sendQueued());
 
   /** `failRequest` completes a request that cannot be sent. */
   constructor(
@@ -52,18 +51,14 @@ export class RequestSender {
 
   /** Sends at the end of this tick. */
   scheduleSend(): void {
-    if (this.isSendScheduled) return;
-    this.isSendScheduled = true;
-    this.context.env.timers.defer(this.deferredSend);
+    this.sendCall.defer(this.context.env.timers);
   }
 
   stop(): void {
-    this.isStopped = true;
+    this.sendCall.halt();
   }
 
   private sendQueued(): void {
-    this.isSendScheduled = false;
-    if (this.isStopped) return;
     const nowMs = this.context.env.clock.nowMs();
     this.suspendDetector.check(nowMs);
     const { leader } = this.connections;

@@ -4,6 +4,7 @@
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { FairQueue } from '../../base/fair-queue.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import { mintToken } from '../../certificates/tokens.js';
 import { accessLimits, type Token } from '../../kv/access/model.js';
 import type { CommandResult } from '../../kv/commands.js';
@@ -66,8 +67,9 @@ export class Logins {
   private readonly waitingLogins = new FairQueue<VerifiedLogin>();
   /** Only one entry is in flight at a time. */
   private proposedBatch: ProposedLoginBatch | undefined;
-  private isProposalScheduled = false;
-  private isHalted = false;
+  private readonly proposalCall = new ScheduledCall(() => {
+    if (this.waitingLogins.size > 0) this.propose();
+  });
   /** The access revision after the last entry of logins. */
   private accessRevision: number;
 
@@ -131,7 +133,7 @@ export class Logins {
   }
 
   halt(): void {
-    this.isHalted = true;
+    this.proposalCall.halt();
     this.passwords.halt();
   }
 
@@ -146,15 +148,10 @@ export class Logins {
   }
 
   private scheduleProposal(delayMs: number): void {
-    if (this.isProposalScheduled || this.proposedBatch !== undefined) return;
-    this.isProposalScheduled = true;
+    if (this.proposedBatch !== undefined) return;
     const { timers } = this.replica.context.env;
-    const run = (): void => {
-      this.isProposalScheduled = false;
-      if (!this.isHalted && this.waitingLogins.size > 0) this.propose();
-    };
-    if (delayMs > 0) timers.set(delayMs, run);
-    else timers.defer(run);
+    if (delayMs > 0) this.proposalCall.after(timers, delayMs);
+    else this.proposalCall.defer(timers);
   }
 
   private propose(): void {

@@ -5,6 +5,7 @@
 
 import type { Clock, Entropy, Millis, NodeId, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import { encodeClientMessages } from '../../wire/clients/request-codec.js';
 import type { PingRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
@@ -57,7 +58,7 @@ export class Forwarder {
   private readonly outboxes = new Map<NodeId, ForwardingOutbox>();
   private readonly callerIds = new WeakMap<ForwardedCaller, number>();
   private lastRequestId: number | undefined;
-  private isSweepScheduled = false;
+  private readonly sweepCall = new ScheduledCall(() => this.sweep());
   private readonly options: ForwarderOptions;
 
   constructor(options: ForwarderOptions) {
@@ -193,15 +194,14 @@ export class Forwarder {
   }
 
   private scheduleSweep(): void {
-    if (this.isSweepScheduled || this.pendingById.size === 0) return;
-    this.isSweepScheduled = true;
-    this.options.timers.set(sweepIntervalMs, () => {
-      this.isSweepScheduled = false;
-      const overdueMs = this.options.clock.nowMs() - responseGraceMs;
-      const message = 'the forwarded request got no response before its deadline';
-      this.failMatching(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
-      this.scheduleSweep();
-    });
+    if (this.pendingById.size > 0) this.sweepCall.after(this.options.timers, sweepIntervalMs);
+  }
+
+  private sweep(): void {
+    const overdueMs = this.options.clock.nowMs() - responseGraceMs;
+    const message = 'the forwarded request got no response before its deadline';
+    this.failMatching(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
+    this.scheduleSweep();
   }
 }
 

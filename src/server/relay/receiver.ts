@@ -4,6 +4,7 @@
 
 import type { Millis, NodeId, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import { decodeClientFrames } from '../../wire/clients/request-codec.js';
 import { encodeServerMessages } from '../../wire/clients/response-codec.js';
 import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-frames.js';
@@ -96,7 +97,7 @@ export class ForwardReceiver {
   private readonly originsByPeer = new Map<NodeId, OriginPeer>();
   private readonly callersToRelease: RemoteCaller[] = [];
   private hasResponses = false;
-  private isSweepScheduled = false;
+  private readonly sweepCall = new ScheduledCall(() => this.sweep());
   private readonly options: ForwardReceiverOptions;
 
   constructor(options: ForwardReceiverOptions) {
@@ -183,18 +184,17 @@ export class ForwardReceiver {
   }
 
   private scheduleSweep(): void {
-    if (this.isSweepScheduled) return;
-    this.isSweepScheduled = true;
-    this.options.timers.set(callerIdleMs, () => {
-      this.isSweepScheduled = false;
-      for (const origin of this.originsByPeer.values()) {
-        for (const [callerId, caller] of origin.callersById) {
-          if (caller.wasActive) caller.wasActive = false;
-          else this.removeCaller(origin, callerId);
-        }
-        if (origin.callersById.size > 0) this.scheduleSweep();
+    this.sweepCall.after(this.options.timers, callerIdleMs);
+  }
+
+  private sweep(): void {
+    for (const origin of this.originsByPeer.values()) {
+      for (const [callerId, caller] of origin.callersById) {
+        if (caller.wasActive) caller.wasActive = false;
+        else this.removeCaller(origin, callerId);
       }
-    });
+      if (origin.callersById.size > 0) this.scheduleSweep();
+    }
   }
 }
 
