@@ -1,6 +1,7 @@
 // Decides when a node saves its next scheduled backup, and tracks the outcome for the metrics and the status.
 // One attempt runs at a time. A failure is reported and retried, and never stops the node.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { BackupSchedule } from '../config/backup.js';
@@ -68,7 +69,7 @@ export class BackupScheduler {
   /** Where the period of the last backup that this process saved ends, in Unix milliseconds. */
   private coveredUntilMs: number | undefined;
   private lastFailure: string | undefined;
-  private retryDelayMs = retryMsMin;
+  private retryCount = 0;
   private isStopped = false;
 
   constructor(options: BackupSchedulerOptions) {
@@ -203,7 +204,7 @@ export class BackupScheduler {
 
   private onSuccess(): void {
     this.lastFailure = undefined;
-    this.retryDelayMs = retryMsMin;
+    this.retryCount = 0;
   }
 
   private onFailure(cause: unknown, prefix = ''): void {
@@ -214,9 +215,7 @@ export class BackupScheduler {
   }
 
   private nextRetryMs(): Millis {
-    const delayMs = Math.min(this.retryDelayMs, this.options.schedule.intervalMs);
-    this.retryDelayMs = Math.min(2 * this.retryDelayMs, retryMsMax);
-    return delayMs;
+    return exponentialBackoffMs(this.retryCount++, retryMsMin, Math.min(retryMsMax, this.options.schedule.intervalMs));
   }
 
   private setTimer(delayMs: Millis, fire: () => void): void {

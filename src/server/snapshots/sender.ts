@@ -2,6 +2,7 @@
 // two at once, and one per peer. `pinnedIndex` keeps the entries that a running or just finished snapshot
 // needs in the log, and releases them afterwards.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Clock, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { StoreView } from '../../kv/store.js';
@@ -67,8 +68,8 @@ export class SnapshotSender {
   private readonly backoffTimers = new Map<NodeId, TimerHandle>();
   /** Peers that have received the snapshot but not yet the entries after it. */
   private readonly catchingUpPeers = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
-  /** The next backoff after a local read error. */
-  private readErrorBackoffMs = readErrorBackoffMsMin;
+  /** The local read errors since a snapshot was last installed. */
+  private readErrorCount = 0;
   private nextTransferId: number;
   private isDisabled = false;
   /** Since when at least one snapshot has been running without a break. Valid only while one runs. */
@@ -238,12 +239,10 @@ export class SnapshotSender {
 
   /** The backoff before the peer is tried again, if any. */
   private backoffMsAfter({ isInstalled, isRejected, isUnreadable }: SendOutcome): Millis | undefined {
-    if (isInstalled) this.readErrorBackoffMs = readErrorBackoffMsMin;
+    if (isInstalled) this.readErrorCount = 0;
     if (isRejected) return rejectionBackoffMs;
     if (!isUnreadable) return undefined;
-    const pauseMs = this.readErrorBackoffMs;
-    this.readErrorBackoffMs = Math.min(2 * pauseMs, readErrorBackoffMsMax);
-    return pauseMs;
+    return exponentialBackoffMs(this.readErrorCount++, readErrorBackoffMsMin, readErrorBackoffMsMax);
   }
 
   /** Cancels the peer's running, queued or paused snapshot. Returns whether there was one. */
