@@ -35,6 +35,16 @@ describeWithProgram('helm', 'the chart', (helm) => {
     expect(await notesWith(dataBytes + 1)).toContain('WARNING: settings.store.quotaBytes');
   });
 
+  test('warns if the network policy shuts out the PodMonitor', async () => {
+    const notesWith = async (clients: readonly object[]): Promise<string> => {
+      const values = JSON.stringify({ podMonitor: { enabled: true }, networkPolicy: { enabled: true, clients } });
+      return (await runHelm(helm, ['install', 'kvorum', chartPath, '--dry-run=client', '--values', '-'], values))
+        .stdout;
+    };
+    expect(await notesWith([])).toContain('\nWARNING: the network policy keeps Prometheus from scraping');
+    expect(await notesWith([{ namespaceSelector: {} }])).not.toContain('WARNING');
+  });
+
   test('lets unready pods find each other, and allows one disruption', async () => {
     const manifests = await render(helm);
     expect(statefulSetOf(manifests)).toMatchObject({
