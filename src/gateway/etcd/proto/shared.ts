@@ -3,6 +3,7 @@
 
 import { encodeMessage } from './binary.js';
 import { toJson } from './json.js';
+import { encodeEvents } from './key-values.js';
 import type { MessageInit, MessageName } from './schema.js';
 
 interface JsonField {
@@ -25,10 +26,16 @@ export function encodeCached<Name extends MessageName>(
   const parts = [encodeMessage(name, own)];
   for (const message of shared) {
     let bytes = encodedMessages.get(message);
-    if (bytes === undefined) encodedMessages.set(message, (bytes = encodeMessage(name, message)));
+    if (bytes === undefined) encodedMessages.set(message, (bytes = encodeShared(name, message)));
     parts.push(bytes);
   }
   return parts;
+}
+
+/** A shared message sets only one field. */
+function encodeShared<Name extends MessageName>(name: Name, message: MessageInit<Name>): Uint8Array {
+  const events = name === 'WatchResponse' ? (message as MessageInit<'WatchResponse'>).events : undefined;
+  return events === undefined ? encodeMessage(name, message) : encodeEvents(events);
 }
 
 /** Returns parts that concatenate to the JSON text. */

@@ -1,0 +1,112 @@
+// The fast path for the messages that carry stored records, `KeyValue` and `Event`. It computes their size and
+// writes them into one buffer, and gives the same bytes as `encodeMessage`. Their numbers must be 0 .. 2^53-1.
+
+import { allocatePooled, writeByteString } from '../../../base/bytes.js';
+import type { MessageInit } from './schema.js';
+
+type KeyValue = MessageInit<'KeyValue'>;
+type Event = MessageInit<'Event'>;
+
+const varintTag = (fieldNumber: number): number => fieldNumber << 3;
+const lengthTag = (fieldNumber: number): number => (fieldNumber << 3) | 2;
+
+const keyTag = lengthTag(1);
+const createRevisionTag = varintTag(2);
+const modRevisionTag = varintTag(3);
+const versionTag = varintTag(4);
+const valueTag = lengthTag(5);
+const leaseTag = varintTag(6);
+const eventTypeTag = varintTag(1);
+const eventKeyValueTag = lengthTag(2);
+const eventPreviousTag = lengthTag(3);
+const eventsTag = lengthTag(11);
+
+/** Encodes the field `events` of a `WatchResponse`. */
+export function encodeEvents(events: readonly Event[]): Buffer {
+  let length = 0;
+  for (const event of events) length += nestedBytes(eventBytes(event));
+  const target = allocatePooled(length);
+  let at = 0;
+  for (const event of events) {
+    at = writeField(target, at, eventsTag, eventBytes(event));
+    at = writeUnlessZero(target, at, eventTypeTag, eventTypeNumber(event));
+    if (event.kv !== undefined) at = writeKeyValueField(target, at, eventKeyValueTag, event.kv);
+    if (event.prev_kv !== undefined) at = writeKeyValueField(target, at, eventPreviousTag, event.prev_kv);
+  }
+  return target;
+}
+
+function eventTypeNumber({ type = 0 }: Event): number {
+  return typeof type === 'number' ? type : Number(type === 'DELETE');
+}
+
+function eventBytes(event: Event): number {
+  const { kv, prev_kv } = event;
+  return (
+    bytesUnlessZero(eventTypeNumber(event)) +
+    (kv === undefined ? 0 : nestedBytes(keyValueBytes(kv))) +
+    (prev_kv === undefined ? 0 : nestedBytes(keyValueBytes(prev_kv)))
+  );
+}
+
+function keyValueBytes({ key, create_revision, mod_revision, version, value, lease }: KeyValue): number {
+  const keyBytes = key?.length ?? 0;
+  const valueBytes = value?.length ?? 0;
+  return (
+    bytesUnlessZero(keyBytes) +
+    keyBytes +
+    bytesUnlessZero(create_revision) +
+    bytesUnlessZero(mod_revision) +
+    bytesUnlessZero(version) +
+    bytesUnlessZero(valueBytes) +
+    valueBytes +
+    bytesUnlessZero(lease)
+  );
+}
+
+/** Each of the functions that write returns the offset after its output. */
+function writeKeyValueField(target: Buffer, start: number, tag: number, keyValue: KeyValue): number {
+  const { key = '', create_revision, mod_revision, version, value, lease } = keyValue;
+  let at = writeField(target, start, tag, keyValueBytes(keyValue));
+  at = writeByteString(target, writeUnlessZero(target, at, keyTag, key.length), key);
+  at = writeUnlessZero(target, at, createRevisionTag, create_revision);
+  at = writeUnlessZero(target, at, modRevisionTag, mod_revision);
+  at = writeUnlessZero(target, at, versionTag, version);
+  if (value !== undefined && value.length > 0) {
+    at = writeField(target, at, valueTag, value.length);
+    target.set(value, at);
+    at += value.length;
+  }
+  return writeUnlessZero(target, at, leaseTag, lease);
+}
+
+/** The size of a nested message with its tag and length. */
+function nestedBytes(length: number): number {
+  return 1 + varintBytes(length) + length;
+}
+
+function bytesUnlessZero(number = 0): number {
+  return number === 0 ? 0 : 1 + varintBytes(number);
+}
+
+function varintBytes(number: number): number {
+  if (number < 0x4000) return number < 0x80 ? 1 : 2;
+  let bytes = 3;
+  for (let limit = 0x20_0000; number >= limit; limit *= 0x80) bytes++;
+  return bytes;
+}
+
+function writeUnlessZero(target: Buffer, at: number, tag: number, number = 0): number {
+  return number === 0 ? at : writeField(target, at, tag, number);
+}
+
+/** Writes a tag of one byte and a varint, which is the field's value or its length. */
+function writeField(target: Buffer, start: number, tag: number, number: number): number {
+  let at = start;
+  let rest = number;
+  target[at++] = tag;
+  for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 0x80)) target[at++] = (rest % 0x80) | 0x80;
+  for (; rest >= 0x80; rest >>>= 7) target[at++] = rest | 0x80;
+  target[at++] = rest;
+  return at;
+}
