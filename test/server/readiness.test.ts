@@ -57,6 +57,18 @@ describe('the read barrier', () => {
     confirm(5);
     expect([requested.length, reached]).toEqual([2, ['first', 'second', 'third']]);
   });
+
+  test('does not call back a wait that an earlier callback of the same round has cancelled', () => {
+    const { readBarrier, confirm } = world();
+    const reached: string[] = [];
+    readBarrier.await(() => undefined);
+    readBarrier.await(() => cancelSecond());
+    const cancelSecond = readBarrier.await(() => reached.push('second'));
+    readBarrier.await(() => reached.push('third'));
+    confirm(5);
+    confirm(5);
+    expect(reached).toEqual(['third']);
+  });
 });
 
 describe('a node is ready', () => {

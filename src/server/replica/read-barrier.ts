@@ -24,6 +24,8 @@ export type BarrierCallback = (beganMs: Millis) => void;
 interface Waiter {
   readonly onReached: BarrierCallback;
   readonly onHalted: (() => void) | undefined;
+  /** A callback may cancel a later waiter of its own round, whose set is no longer reachable then. */
+  isCancelled: boolean;
 }
 
 interface PendingReadIndex {
@@ -65,10 +67,11 @@ export class ReadBarrier {
       onHalted?.();
       return () => undefined;
     }
-    const waiter = { onReached, onHalted };
+    const waiter = { onReached, onHalted, isCancelled: false };
     this.queuedWaiters.add(waiter);
     this.beginReadIndex();
     return () => {
+      waiter.isCancelled = true;
       this.queuedWaiters.delete(waiter);
       this.pendingReadIndex?.waiters.delete(waiter);
     };
@@ -106,7 +109,8 @@ export class ReadBarrier {
     if (pendingReadIndex?.readIndex === undefined || pendingReadIndex.readIndex > index) return;
     this.pendingReadIndex = undefined;
     this.freshness.onRoundCompleted(pendingReadIndex.startedMs);
-    for (const { onReached } of pendingReadIndex.waiters) onReached(pendingReadIndex.startedMs);
+    for (const { onReached, isCancelled } of pendingReadIndex.waiters)
+      if (!isCancelled) onReached(pendingReadIndex.startedMs);
     this.beginReadIndex();
   }
 
@@ -115,7 +119,7 @@ export class ReadBarrier {
     if (this.pendingReadIndex !== undefined) this.requeue(this.pendingReadIndex);
     const waiters = this.queuedWaiters;
     this.queuedWaiters = new Set();
-    for (const { onHalted } of waiters) onHalted?.();
+    for (const { onHalted, isCancelled } of waiters) if (!isCancelled) onHalted?.();
   }
 
   private beginReadIndex(): void {
