@@ -36,13 +36,17 @@ describeWithProgram('helm', 'the chart', (helm) => {
   });
 
   test('warns if the network policy shuts out the PodMonitor', async () => {
-    const notesWith = async (clients: readonly object[]): Promise<string> => {
-      const values = JSON.stringify({ podMonitor: { enabled: true }, networkPolicy: { enabled: true, clients } });
+    const notesWith = async (networkPolicy: object | null): Promise<string> => {
+      const values = JSON.stringify({ podMonitor: { enabled: true }, networkPolicy });
       return (await runHelm(helm, ['install', 'kvorum', chartPath, '--dry-run=client', '--values', '-'], values))
         .stdout;
     };
-    expect(await notesWith([])).toContain('\nWARNING: the network policy keeps Prometheus from scraping');
-    expect(await notesWith([{ namespaceSelector: {} }])).not.toContain('WARNING');
+    expect(await notesWith({ enabled: true })).toContain(
+      '\nWARNING: the network policy keeps Prometheus from scraping',
+    );
+    expect(await notesWith({ enabled: true, clients: [{ namespaceSelector: {} }] })).not.toContain('WARNING');
+    // The values of an older chart, as `helm upgrade --reuse-values` passes them.
+    expect(await notesWith(null)).toContain('Check the cluster');
   });
 
   test('lets unready pods find each other, and allows one disruption', async () => {
