@@ -76,7 +76,7 @@ export function findAdvertiseProblem(config: EtcdConfig | undefined, memberIds: 
   const unknown = names.find((name) => !memberIds.includes(name));
   const missing = memberIds.filter((id) => !names.includes(id));
   if (unknown === undefined || missing.length === 0) return undefined;
-  return `names ${JSON.stringify(unknown)}, which is not in members, and has no address for ${missing.join(', ')}; correct the name, or give every member an address`;
+  return `names ${JSON.stringify(unknown)}, which is not in members, and has no address for ${missing.join(', ')}; correct the name, give every member an address, or give this node's address without a name`;
 }
 
 /** The second address that a node listening on `listen` binds, if there is one. */
