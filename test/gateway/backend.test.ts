@@ -30,6 +30,12 @@ async function start(seed = 1): Promise<{ leader: string; follower: string; back
   return { leader: cluster.leader ?? '', follower, backend: backendOf(cluster, follower) };
 }
 
+test('a lent client opens no stream, which would outlive its token', async () => {
+  const { backend } = await start();
+  const change = backend.withClient(anonymousPrincipal, (kv) => kv.watch({ prefix: 'a' }).next());
+  expect((await failure(change)).message).toContain('a client of the gateway cannot open streams');
+});
+
 describe('the read barrier', () => {
   const isolate = (node: string): void =>
     cluster.partition(

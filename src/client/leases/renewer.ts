@@ -28,7 +28,7 @@ export class LeaseRenewer {
   readonly #flushTimer;
   #dueLeases: RenewableLease[] = [];
 
-  constructor(engine: ClientEngine, submitter: RequestSubmitter = engine) {
+  constructor(engine: ClientEngine, submitter: RequestSubmitter) {
     this.#engine = engine;
     this.#submitter = submitter;
     this.#flushTimer = engine.createTimer(() => {

@@ -55,7 +55,7 @@ export class Leaseholder {
     this.name = name;
     this.plan = plan;
     this.client = client;
-    this.renewer = new LeaseRenewer(client.engine);
+    this.renewer = new LeaseRenewer(client.engine, client.engine);
     this.runAfter(plan.atMs, () => this.grantLease());
   }
 
