@@ -18,7 +18,7 @@ import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
 import type { NodeStatus } from '../wire/clients/status.js';
 import type { BootstrapRecord } from '../wire/commands/entry-codec.js';
-import type { EtcdEndpoint } from '../wire/peers/frames.js';
+import type { EtcdEndpoint, StoreProbeFrame } from '../wire/peers/frames.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
 import type { UserCountLimiter } from './access/user-limits.js';
@@ -494,6 +494,11 @@ export class ServerNode {
     }
   }
 
+  private receiveStoreProbe(peer: NodeId, frame: StoreProbeFrame): void {
+    this.replica?.availability.receiveStoreProbe(peer, frame);
+    if (frame.isResponse) this.services?.memberChanges.onStoreProgress();
+  }
+
   private receiveSnapshot(peer: NodeId, frame: SnapshotFrame): void {
     const { stateIfRunning } = this.lifecycle;
     switch (frame.kind) {
@@ -658,7 +663,7 @@ export class ServerNode {
       onSnapshotFrame: (peer, frame) => this.receiveSnapshot(peer, frame),
       onStateHash: (peer, frame) => this.replica?.receiveStateHash(peer, frame),
       onCondition: (peer, frame) => this.replica?.availability.receive(peer, frame),
-      onStoreProbe: (peer, frame) => this.replica?.availability.receiveStoreProbe(peer, frame),
+      onStoreProbe: (peer, frame) => this.receiveStoreProbe(peer, frame),
       onPriority: (peer, frame) => this.services?.preferredLeader.receive(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
       onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),

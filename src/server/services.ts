@@ -118,6 +118,7 @@ export class Services implements ReplicaServices {
 
   onStoreWritten(): void {
     this.backups.onStoreWritten();
+    this.memberChanges.onStoreProgress();
   }
 
   onPeerApplied(peer: NodeId, index: LogIndex): void {

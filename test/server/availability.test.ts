@@ -129,6 +129,18 @@ test.each(['follower', 'leader'])('on an idle cluster, check-rollout finds the h
   expect(await kv.status()).toMatchObject({ unavailable: [], failuresTolerated: 1 });
 });
 
+test('the probe of healthy voters waits for no heartbeat', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  await kv.put('a', '1');
+  for (const idleMs of [1_000, 1_030, 1_030]) {
+    await c.advance(idleMs);
+    const startedMs = c.now;
+    await checkRollout(kv, rolloutFlags);
+    expect(c.now - startedMs).toBeLessThan(50);
+  }
+});
+
 test('a follower that reports nothing is evaluated by the entries that it stores', async () => {
   await using c = await testCluster();
   const kv = c.client();

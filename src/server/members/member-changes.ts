@@ -105,6 +105,11 @@ export class MemberChanges {
     if (this.pendingChanges.length > 0) this.tick();
   }
 
+  /** Called when this node has written its store, or a peer has reported that it has. */
+  onStoreProgress(): void {
+    this.voterChecks.probe.onProgress();
+  }
+
   /** The peer has applied the log through `index` (applied-probe.ts). */
   onPeerApplied(peer: NodeId, index: LogIndex): void {
     const { raft, loop, peers } = this.context;

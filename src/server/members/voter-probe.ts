@@ -48,7 +48,7 @@ export class VoterProbe {
     this.pendingProbes.add({ index: raft.lastIndex, deadlineMs, done, isAppliedIndexRequested: false });
   }
 
-  /** Called when this node or a follower has applied entries, so it must be cheap when no probe is pending. */
+  /** Called when this node or a follower has applied or stored entries, so it must be cheap when no probe is pending. */
   onProgress(): void {
     for (const probe of this.pendingProbes) this.advance(probe, false);
   }

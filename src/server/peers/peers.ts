@@ -249,7 +249,7 @@ export class Peers implements ForwardingLinks {
     return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.exchangesConditions === true;
   }
 
-  /** Queues a condition or a space report, like `send`. An older release would close the link, so it gets none. */
+  /** Queues a frame about this member's condition, like `send`. An older release would close the link, so it gets none. */
   sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame | PriorityFrame): void {
     if (this.exchangesConditions(peer)) this.enqueueFrame(peer, frame);
   }

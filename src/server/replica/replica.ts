@@ -118,6 +118,7 @@ export class Replica implements RaftOutputHandler {
       mayFreezeMemtable: () => !this.applier.isMidEntry,
       onProgress: () => {
         this.applier.resume();
+        this.availability.onStoreProgress();
         this.services.onStoreWritten();
       },
       mayCollectGarbage: () => !this.sender.delaysHistoryGc,
@@ -364,6 +365,7 @@ export class Replica implements RaftOutputHandler {
         this.readBarrier.onIndexApplied(index);
         this.writer.onEntriesApplied();
         this.loop.step({ kind: 'applied', index });
+        this.availability.onStoreProgress();
         this.services.onRaftNotifiedOfApply();
         this.hashComparison.onIndexApplied(index);
         this.expiryProposer.onIndexApplied(index);

@@ -104,6 +104,11 @@ export class Availability {
     this.storeProbes.receive(peer, frame);
   }
 
+  /** Called after entries are applied or written to the store, so it must be cheap when no probe is pending. */
+  onStoreProgress(): void {
+    this.storeProbes.advance();
+  }
+
   /** The member is unavailable until it has reached `index`. */
   onProbeMissed(member: NodeId, index: LogIndex): void {
     this.missedProbeIndexes.set(member, index);
@@ -134,7 +139,6 @@ export class Availability {
       this.followerChecks.sample(nowMs);
       this.retainMembers();
     }
-    this.storeProbes.tick();
     const condition = this.local.assess(nowMs);
     this.reports.publish(condition, nowMs);
     if (raft.role !== 'leader') return;

@@ -27,7 +27,10 @@ export class StoreProbes {
     else this.context.peers.sendCondition(member, { kind: 'storeProbe', index, isResponse: false });
   }
 
-  /** Whether the member's store holds the entry. A member of 0.3.0 or older cannot be asked, so it passes. */
+  /**
+   * Whether the member's store holds the entry. A member of 0.3.0 or older cannot be asked, so it passes. So does a
+   * disconnected one, which fails the caller's check of its applied index instead.
+   */
   holds(member: NodeId, index: LogIndex): boolean {
     const { nodeId, stateMachine, peers } = this.context;
     if (member === nodeId) return stateMachine.durableAppliedIndex >= index;
@@ -40,11 +43,11 @@ export class StoreProbes {
       return;
     }
     this.pendingRequest = { peer, index };
-    this.tick();
+    this.advance();
   }
 
-  /** Called once per heartbeat. */
-  tick(): void {
+  /** Writes the requested entry to the store once it is applied, and responds once it is written. */
+  advance(): void {
     if (this.pendingRequest === undefined) return;
     const { peer, index } = this.pendingRequest;
     const { appliedIndex, durableAppliedIndex } = this.context.stateMachine;
