@@ -140,12 +140,17 @@ export class WriteTxn {
 
   /** Writes the tombstone of a key that exists. */
   delete(key: ByteString, existing: LatestKeyMeta): void {
+    this.moveToLease(key, existing.leaseId, 0);
+    this.deleteWithoutDetaching(key, existing);
+  }
+
+  /** Like `delete`, for a key whose lease the same command removes. That detaches all its keys at less cost. */
+  deleteWithoutDetaching(key: ByteString, existing: LatestKeyMeta): void {
     const sub = this.nextSubRevision();
     const { revision } = this;
     const headLinks = this.validHeadLinks(existing);
     const historyLength = existing.historyLength + 1;
     const [hashHigh, hashLow] = hashDeletion(key, revision);
-    this.moveToLease(key, existing.leaseId, 0);
     this.contentHash.subtract(existing.hashHigh, existing.hashLow);
     // Count both the old version and the tombstone, which compaction also removes.
     this.countSuperseded(key, existing.valueBytes);

@@ -1,8 +1,9 @@
-// The deadlines of renewed leases are stored in pages, regardless of when flushes happen.
+// The records of the lease table: keys and pages of renewed deadlines, regardless of when flushes happen.
 
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ByteString } from '../../src/base/bytes.js';
+import { kvLimits } from '../../src/kv/commands.js';
 import type { StoreOperation } from '../../src/kv/store.js';
 import { encodePage, isPageKey, pageCount, pageLeasesMax } from '../../src/kv/tables/deadline-pages.js';
 import { leaseRecord, LeaseTable } from '../../src/kv/tables/leases.js';
@@ -41,6 +42,10 @@ class Stored {
 
   get sorted(): readonly [ByteString, Uint8Array][] {
     return [...this.records].sort(([a], [b]) => (a < b ? -1 : 1));
+  }
+
+  get keys(): readonly ReadonlySet<ByteString>[] {
+    return this.table.leasesAfter(0, Infinity).map(({ keys }) => keys);
   }
 
   get deadlines(): readonly number[] {
@@ -94,17 +99,22 @@ it('an earlier format level writes no pages', () => {
 
 it('records and their hash do not depend on when flushes and restarts happen', () => {
   const step = fc.record({
-    what: fc.constantFrom('grant', 'keep', 'keep', 'remove'),
+    what: fc.constantFrom('grant', 'keep', 'keep', 'remove', 'toggleKey', 'toggleKey'),
+    key: fc.constantFrom('a', 'b'),
     id: fc.constantFrom(1, 2, ...idsOfPage(3)),
     after: fc.constantFrom('nothing', 'write', 'restart'),
   });
   const property = fc.property(fc.array(step, { minLength: 20 }), fc.nat(10), (steps, raisedAt) => {
     const [steady, disturbed] = [new Stored(), new Stored()];
-    steps.forEach(({ what, id, after }, nowMs) => {
+    steps.forEach(({ what, id, key, after }, nowMs) => {
       for (const stored of [steady, disturbed]) {
+        const lease = stored.table.get(id);
         if (what === 'grant') stored.grant([id]);
         else if (what === 'keep') stored.keep([id], nowMs, nowMs >= raisedAt);
-        else if (stored.table.get(id) !== undefined) stored.table.remove([id]);
+        else if (lease === undefined) continue;
+        else if (what === 'remove') stored.table.remove([id]);
+        else if (lease.keys.has(key)) stored.table.detach(id, key);
+        else stored.table.attach(id, key);
       }
       if (after !== 'nothing') disturbed[after]();
     });
@@ -113,8 +123,42 @@ it('records and their hash do not depend on when flushes and restarts happen', (
     expect(disturbed.sorted).toEqual(steady.sorted);
     expect(disturbed.deadlines).toEqual(steady.deadlines);
     expect(disturbed.table.hash).toEqual(steady.table.hash);
+    disturbed.restart();
+    expect(disturbed.keys).toEqual(steady.keys);
+    expect(disturbed.table.hash).toEqual(steady.table.hash);
   });
   fc.assert(property, { numRuns: 300 });
+});
+
+it('an ended lease leaves no key record behind, and its id can be granted again before the flush', () => {
+  const stored = new Stored();
+  const { table } = stored;
+  stored.grant([1]);
+  for (const key of ['unchanged', 'detached', 'attached again']) table.attach(1, key);
+  stored.write();
+  table.detach(1, 'detached');
+  table.attach(1, 'never stored');
+  table.remove([1]);
+  stored.grant([1]);
+  table.attach(1, 'attached again');
+  stored.restart();
+  expect(stored.keys).toEqual([new Set(['attached again'])]);
+  expect(stored.table.hash).toEqual(table.hash);
+});
+
+it('an ended lease returns exactly the capacity that it and its keys took', () => {
+  const [leaseBytes, keyOverheadBytes] = [256, 96];
+  const table = new LeaseTable();
+  table.grant(1, ttlMs, 0, undefined);
+  for (const key of ['a', 'bc']) table.attach(1, key);
+  table.remove([1]);
+  table.grant(2, ttlMs, 0, undefined);
+  const filling = 'k'.repeat(kvLimits.leaseTableBytesMax - leaseBytes - keyOverheadBytes);
+  table.attach(2, filling);
+  expect(table.grant(3, ttlMs, 0, undefined)).toBe('LEASE_LIMIT');
+  table.detach(2, filling);
+  table.attach(2, filling.slice(1));
+  expect(table.grant(3, ttlMs, 0, undefined)).toBe('OK');
 });
 
 it('a page that is truncated, modified or holds the wrong lease is corrupt', () => {

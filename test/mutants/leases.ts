@@ -131,6 +131,15 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [{ file: table, find: 'of new Float64Array(ids).sort())', replace: 'of ids)' }],
   },
   {
+    id: 'QE2',
+    name: 'the key records of an ended lease stay in the store',
+    test: {
+      file: 'test/kv/deadline-pages.test.ts',
+      name: 'an ended lease leaves no key record behind, and its id can be granted again before the flush',
+    },
+    edits: [{ file: table, find: 'if (dirtyKeys?.has(key) !== true)', replace: 'if (dirtyKeys === undefined)' }],
+  },
+  {
     id: 'QP1',
     name: 'a restart loses the deadlines stored in pages',
     test: {

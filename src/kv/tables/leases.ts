@@ -6,7 +6,7 @@
 // never be deleted. Only the owner may renew a lease, revoke it or attach keys.
 
 import { appendTo, countBelow } from '../../base/collections.js';
-import { assertDefined } from '../../base/assert.js';
+import { assert, assertDefined } from '../../base/assert.js';
 import { asBuffer, allocatePooled, putUint64, type ByteString } from '../../base/bytes.js';
 import { kvLimits, type ExecutedResultCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
@@ -47,6 +47,8 @@ interface LeaseState extends Lease, PagedLease {
   readonly storeKey: ByteString;
   /** Changed since the last flush. */
   isDirty: boolean;
+  /** Removed from the table. It keeps its keys, so that the next flush can delete their records. */
+  isEnded: boolean;
   /** The hash of the lease's record as of the last flush; (0, 0) if it has none. */
   flushedHashHigh: number;
   flushedHashLow: number;
@@ -86,10 +88,10 @@ export class LeaseTable implements ReplicatedTable {
   /** Leases changed since the last flush, in order of first change. */
   private dirtyLeases: LeaseState[] = [];
   /**
-   * The key records attached or detached since the last flush, and whether each record was in the store at
-   * that flush.
+   * The keys attached or detached since the last flush, and whether the record of each was in the store at that
+   * flush. If an id was granted again, the ended lease precedes the new one.
    */
-  private readonly dirtyKeys = new Map<ByteString, { readonly id: LeaseId; readonly wasStored: boolean }>();
+  private readonly dirtyKeysByLease = new Map<LeaseState, Map<ByteString, boolean>>();
   /** The last result of `memoizeKeyCheck` for each lease, until its keys change. It is not replicated. */
   private readonly keyCheckCache = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
   private dirtyBytes = 0;
@@ -217,14 +219,17 @@ export class LeaseTable implements ReplicatedTable {
     }
   }
 
-  /** Removes leases whose keys have all been detached. */
+  /** Removes leases and detaches their keys, which the caller has deleted. */
   remove(ids: readonly LeaseId[]): void {
     for (const id of ids) {
       const lease = this.mustGet(id);
       this.leases.delete(id);
       this.countsByOwner.add(lease.owner, -1);
       this.deadlinePages.remove(lease);
-      this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner);
+      const { keys, keyBytes } = lease;
+      this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner) + keyBytes + keys.size * keyOverheadBytes;
+      this.dirtyBytes += keyBytes + keys.size * (storeKeyLength + checksumBytes);
+      lease.isEnded = true;
       this.markDirty(lease);
     }
     this.removeSortedIds(ids);
@@ -236,31 +241,29 @@ export class LeaseTable implements ReplicatedTable {
 
   drainFlushOperations(operations: StoreOperation[]): void {
     for (const lease of this.dirtyLeases) {
-      const { id, storeKey } = lease;
+      const { storeKey } = lease;
       lease.isDirty = false;
       this.hash.subtract(lease.flushedHashHigh, lease.flushedHashLow);
-      if (this.leases.get(id) !== lease) {
+      if (lease.isEnded) {
         operations.push({ type: 'delete', key: storeKey });
+        const dirtyKeys = this.dirtyKeysByLease.get(lease);
+        for (const key of lease.keys) if (dirtyKeys?.has(key) !== true) this.deleteKeyRecord(lease, key, operations);
         continue;
       }
       const value = encodeLeaseFields(lease, lease.recordDeadlineMs);
       operations.push({ type: 'put', key: storeKey, value });
       this.markStored(lease, value);
     }
-    for (const [storeKey, { id, wasStored }] of this.dirtyKeys) {
-      const isThere = this.leases.get(id)?.keys.has(storeKey.slice(storeKeyLength)) === true;
-      if (isThere === wasStored) continue;
-      if (isThere) {
-        operations.push({ type: 'put', key: storeKey, value: attachedKeyRecord });
-        this.hash.add(...hashTableRecord(storeKey, attachedKeyRecord));
-      } else {
-        operations.push({ type: 'delete', key: storeKey });
-        this.hash.subtract(...hashTableRecord(storeKey, attachedKeyRecord));
+    for (const [lease, dirtyKeys] of this.dirtyKeysByLease) {
+      for (const [key, wasStored] of dirtyKeys) {
+        const isAttached = !lease.isEnded && lease.keys.has(key);
+        if (isAttached && !wasStored) this.putKeyRecord(lease, key, operations);
+        if (wasStored && !isAttached) this.deleteKeyRecord(lease, key, operations);
       }
     }
     this.deadlinePages.takeOperations(operations);
     this.dirtyLeases = [];
-    this.dirtyKeys.clear();
+    this.dirtyKeysByLease.clear();
     this.dirtyBytes = 0;
   }
 
@@ -283,7 +286,9 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   private mustGet(id: LeaseId): LeaseState {
-    return assertDefined(this.leases.get(id), `the lease ${id} of a key`);
+    const lease = this.leases.get(id);
+    assert(lease !== undefined, () => `the lease ${id} does not exist`);
+    return lease;
   }
 
   private add(lease: LeaseState): void {
@@ -326,11 +331,23 @@ export class LeaseTable implements ReplicatedTable {
   /**
    * `wasStored` is the state before this change. For the first change since a flush, that is the stored state.
    */
-  private markKeyDirty({ id, storeKey: prefix }: LeaseState, key: ByteString, wasStored: boolean): void {
-    const storeKey = prefix + key;
-    if (this.dirtyKeys.has(storeKey)) return;
-    this.dirtyKeys.set(storeKey, { id, wasStored });
-    this.dirtyBytes += storeKey.length + checksumBytes;
+  private markKeyDirty(lease: LeaseState, key: ByteString, wasStored: boolean): void {
+    const dirtyKeys = this.dirtyKeysByLease.get(lease) ?? new Map<ByteString, boolean>();
+    if (dirtyKeys.has(key)) return;
+    this.dirtyKeysByLease.set(lease, dirtyKeys.set(key, wasStored));
+    this.dirtyBytes += storeKeyLength + key.length + checksumBytes;
+  }
+
+  private putKeyRecord(lease: LeaseState, key: ByteString, operations: StoreOperation[]): void {
+    const storeKey = lease.storeKey + key;
+    operations.push({ type: 'put', key: storeKey, value: attachedKeyRecord });
+    this.hash.add(...hashTableRecord(storeKey, attachedKeyRecord));
+  }
+
+  private deleteKeyRecord(lease: LeaseState, key: ByteString, operations: StoreOperation[]): void {
+    const storeKey = lease.storeKey + key;
+    operations.push({ type: 'delete', key: storeKey });
+    this.hash.subtract(...hashTableRecord(storeKey, attachedKeyRecord));
   }
 
   private markStored(lease: LeaseState, record: Uint8Array): void {
@@ -362,6 +379,7 @@ function newLease(
     keyBytes: 0,
     storeKey: leaseStoreKey(id),
     isDirty: false,
+    isEnded: false,
     flushedHashHigh: 0,
     flushedHashLow: 0,
   };

@@ -16,13 +16,15 @@ const keysPerTickMax = 200;
 /** The progress of the deletion. The command keeps it between ticks. */
 export class LeaseDeletion implements Prefetch {
   private readonly leases: readonly Lease[];
-  private readonly keys: readonly ByteString[];
+  private readonly keys: ByteString[] = [];
   private deletedCount = 0;
 
   constructor(leases: readonly Lease[]) {
     this.leases = leases;
-    // Sort for determinism: a Set has insertion order, which differs after a restart.
-    this.keys = leases.flatMap(({ keys }) => [...keys].sort((a, b) => (a < b ? -1 : 1)));
+    for (const { keys } of leases) {
+      // Sort for determinism: a Set has insertion order, which differs after a restart.
+      for (const key of keys.size > 1 ? [...keys].sort((a, b) => (a < b ? -1 : 1)) : keys) this.keys.push(key);
+    }
   }
 
   /** Deletes the next keys. Returns false if keys remain and the command must yield. */
@@ -35,7 +37,7 @@ export class LeaseDeletion implements Prefetch {
       }
       const existing = latestMetaIfLive(memtables.latestMeta(key));
       assert(existing !== undefined, 'the lease table lists a key that is missing from the store');
-      txn.delete(key, existing);
+      txn.deleteWithoutDetaching(key, existing);
       this.deletedCount++;
     }
     return false;
