@@ -5,7 +5,7 @@
 // Watchers are served round-robin. A page read for one is delivered to all whose position lies within it, so
 // after a failover a thousand watchers cost little more than one.
 
-import { assertNever } from '../../base/assert.js';
+import { assert, assertNever } from '../../base/assert.js';
 import type { EventReporter, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -167,6 +167,11 @@ export class WatchCatchUp {
     }
   }
 
+  private onReadEnded(): void {
+    assert(this.activeReadCount > 0, 'a read for a watcher ended twice');
+    this.activeReadCount--;
+  }
+
   private takeNext(): Watcher | undefined {
     const watcher = this.queue[this.queueHead++];
     if (this.queueHead >= this.queue.length || this.queueHead > queueTrimThreshold) {
@@ -186,7 +191,7 @@ export class WatchCatchUp {
     const through = this.options.syncedRevision();
     this.activeReadCount++;
     this.options.stateMachine.readRevisions(position, through, (error, page) => {
-      this.activeReadCount--;
+      this.onReadEnded();
       if (isShared) this.waitersByRevision.delete(position.revision);
       if (this.isHalted) return;
       if (error === undefined)
@@ -211,6 +216,7 @@ export class WatchCatchUp {
   }
 
   private deliverPage(from: HistoryPosition, page: RevisionBatch, reader: Watcher): void {
+    assert(page.throughRevision <= this.options.syncedRevision(), 'a page of history is ahead of the synced watchers');
     // The watcher that triggered the read is served first.
     const recipients = new Set<Watcher>(
       this.unsyncedWatchers.has(reader) && isAtPosition(reader, from) ? [reader] : [],
@@ -246,7 +252,7 @@ export class WatchCatchUp {
     const limits = { limit: wireLimits.pageRecordsMax, pageRecordsMax, pageBytesMax };
     this.activeReadCount++;
     this.options.stateMachine.range({ ...query, ...limits }, (error, page) => {
-      this.activeReadCount--;
+      this.onReadEnded();
       if (this.isHalted) return;
       // The watcher may have been closed or rewound during the read.
       if (this.unsyncedWatchers.has(watcher) && watcher.deliveryState === deliveryState) {

@@ -5,6 +5,7 @@
 // Each change is delivered exactly once and in order: every watcher tracks its history position, and becomes
 // synced only at exactly the position of the synced watchers.
 
+import { assert } from '../../base/assert.js';
 import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { sharedEncodingBytesMin, LruValueCache } from '../../base/sharing.js';
@@ -308,6 +309,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   onBufferedBytesChanged(bytes: number): void {
     this.bufferedBytes += bytes;
+    assert(this.bufferedBytes >= 0, 'more watch payloads were released than were buffered');
   }
 
   onRead(watcher: Watcher): void {
@@ -339,6 +341,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   onWatcherClosed(watcher: Watcher): void {
     const { indexInHub } = watcher;
+    assert(this.watchers[indexInHub] === watcher, 'a watcher was closed twice, or is not at its index');
     if (watcher.deliveryState.kind === 'synced') this.syncedWatcherCount--;
     this.catchUp.removeWatcher(watcher);
     const last = this.watchers.pop();
@@ -350,7 +353,13 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     watcher.cancelReadBarrier();
     this.groups.remove(watcher);
     this.watchersAwaitingMemory.delete(watcher);
-    if (this.watchers.length === 0) this.payloadCache.clear();
+    if (this.watchers.length === 0) this.onLastWatcherClosed();
+  }
+
+  private onLastWatcherClosed(): void {
+    assert(this.syncedWatcherCount === 0, 'the hub counts synced watchers although it has none');
+    assert(this.bufferedBytes === 0, 'the hub counts buffered bytes although it has no watchers');
+    this.payloadCache.clear();
   }
 
   /** Drops the buffers of the watchers that have not read for longest. They catch up from history later. */
@@ -375,12 +384,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Marks a watcher as synced. It must have received everything through `syncedRevision`. */
   private markSynced(watcher: Watcher): void {
+    assert(
+      watcher.deliveryState.kind === 'unsynced' && !watcher.isClosed,
+      'only an open, unsynced watcher can catch up',
+    );
     watcher.deliveryState = syncedState;
     this.syncedWatcherCount++;
     this.notifyProgress(watcher);
   }
 
   private markUnsynced(watcher: Watcher, deliveryState: UnsyncedState): void {
+    assert(watcher.deliveryState.kind === 'synced', 'only a synced watcher can fall behind');
     this.syncedWatcherCount--;
     this.options.report({ kind: 'watchFellBehind' });
     this.catchUp.begin(watcher, deliveryState);

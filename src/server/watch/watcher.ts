@@ -2,6 +2,7 @@
 // the client's stream pulls them, and the hub may drop unread ones. The buffer records the position before
 // each payload, so that the watcher can be rewound.
 
+import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeySpan, Revision } from '../../kv/commands.js';
@@ -111,6 +112,7 @@ export class Watcher implements StreamSource {
   }
 
   enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
+    assert(!this.isClosed, 'a closed watcher would never release a payload');
     this.queuedPayloads.push({ payload, stateBefore });
     this.bufferedBytes += payload.bytes.length;
     if (payload.refCount++ === 0) this.owner.onBufferedBytesChanged(payload.bytes.length);
@@ -153,6 +155,7 @@ export class Watcher implements StreamSource {
 
   private release(payload: Payload): void {
     this.bufferedBytes -= payload.bytes.length;
+    assert(payload.refCount > 0 && this.bufferedBytes >= 0, 'a watcher released a payload that it did not hold');
     if (--payload.refCount === 0) this.owner.onBufferedBytesChanged(-payload.bytes.length);
   }
 }
