@@ -18,7 +18,7 @@ const staleGet = (key: string): RequestFrame => ({
   key,
 });
 
-function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggingLeader = false) {
+function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggingLeader = false, wasEnabled = false) {
   const bench = new AccessBench();
   bench.change(...changes);
   const waiting = new Set<BarrierCallback>();
@@ -43,7 +43,7 @@ function gateOf(changes: readonly AccessChange[], isCatchingUp = false, isLaggin
     },
     electionTimeoutMs: 500,
     certificateClusterName: 'c',
-    accessMarker: { isSet: false, update: () => undefined },
+    accessMarker: { isSet: wasEnabled, update: () => undefined },
     observer: (decision) => decisions.push(decision),
     mayHaveMissedAccessEnable: () => isCatchingUp,
     isLaggingLeader: () => isLaggingLeader,
@@ -117,6 +117,16 @@ test('a node that is catching up serves no keys by a table that predates enable'
   bench.change({ kind: 'enable' });
   confirm();
   expect([served, events, caller.responses]).toMatchObject([[], ['DENIED'], [{ code: 'DENIED' }]]);
+});
+
+test('a malformed watch fails at once while it is unknown whether access control is on', () => {
+  const { gate, caller, confirm } = gateOf([], false, false, true);
+  const sink = { wake: () => undefined, end: () => undefined };
+  const opening = { topic: watchTopic, argument: new Uint8Array([0x90]), caller, sink, open: () => expect.fail() };
+  expect(() => gate.openStream({ kind: 'openStream', ...opening })).toThrow(
+    expect.objectContaining({ code: 'PROTOCOL' }),
+  );
+  expect(confirm).not.toThrow();
 });
 
 test('a new leader changes the cluster only by a table that includes earlier terms', () => {

@@ -36,13 +36,7 @@ const rows: readonly Row[] = [
   ],
   ['requests are not charged', 'rate', limits, 'buckets.availableRequests--;', ''],
   ['keep-alives are limited', 'bytes', limits, "kind === 'keepLeases' || ", ''],
-  [
-    'a closed stream keeps its slot',
-    'streams',
-    'server/access/guarded-streams.ts',
-    'freeSlot();\n        this.streams.delete(stream);',
-    'this.streams.delete(stream);',
-  ],
+  ['a closed stream keeps its slot', 'streams', 'server/access/guarded-streams.ts', 'this.freeSlot();', ''],
   [
     'refusals displace access changes from the audit log',
     'stalled',

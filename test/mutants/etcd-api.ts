@@ -188,8 +188,8 @@ export const etcdApiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/access/guarded-streams.ts',
-        find: 'isAllowed: () => stream.source !== undefined',
-        replace: 'isAllowed: () => true',
+        find: 'return this.source !== undefined;',
+        replace: 'return true;',
       },
     ],
     test: {

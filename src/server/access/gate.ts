@@ -76,6 +76,7 @@ export class AccessGate implements AccessChecks {
     this.streams = new GuardedStreams({
       authorizer,
       freshnessGuard,
+      loginActivity: this.loginActivity,
       needsFreshTable,
       isEnabledStateUnknown,
       closeIfTokenInvalid,
@@ -108,15 +109,7 @@ export class AccessGate implements AccessChecks {
   /** Throws as `StreamTopic.open` does. */
   openStream(opening: PendingStreamOpen): StreamSource {
     this.recentCallers.record(opening.caller.principal.name);
-    const source = this.streams.open(opening);
-    const release = this.loginActivity.markInUse(opening.caller.principal.tokenId);
-    return {
-      ...source,
-      close: () => {
-        release();
-        source.close();
-      },
-    };
+    return this.streams.open(opening);
   }
 
   isAllowed({ principal }: Caller, frame: RequestFrame): boolean {

@@ -3,18 +3,20 @@
 
 import type { PrincipalName } from '../../kv/commands.js';
 import { KvorumError } from '../../base/errors.js';
-import { isStorageFailure, type Principal } from '../api/caller.js';
+import { isStorageFailure, type Caller, type Principal } from '../api/caller.js';
 import type { PendingStreamOpen } from '../api/dispatcher.js';
-import type { StreamSource } from '../api/streams.js';
+import type { StreamSink, StreamSource } from '../api/streams.js';
 import type { Authorizer } from './authorizer.js';
 import type { Denial } from './denials.js';
 import { staleAccessTableMessage, type FreshnessGuard } from './freshness-guard.js';
+import type { LoginActivity } from './login-activity.js';
 import { requiredRights, type Rights } from './rights.js';
 import { UserCountLimiter } from './user-limits.js';
 
 export interface GuardedStreamsOptions {
   readonly authorizer: Authorizer;
   readonly freshnessGuard: FreshnessGuard;
+  readonly loginActivity: LoginActivity;
   /**
    * Whether keys may be served only if a recent ReadIndex round has confirmed that the access table is
    * current.
@@ -26,11 +28,48 @@ export interface GuardedStreamsOptions {
   closeIfTokenInvalid(principal: Principal): void;
 }
 
-interface GuardedStream extends PendingStreamOpen {
+/** A node may have a million streams, so each is one object without closures of its own. */
+class GuardedStream implements StreamSource {
+  readonly kind = 'openStream';
+  readonly topic: string;
+  readonly argument: Uint8Array;
+  readonly caller: Caller;
+  readonly sink: StreamSink;
   /** `undefined` until the stream is allowed. */
   source: StreamSource | undefined;
   /** Computed at the first check. */
   rights: Rights | undefined;
+  releaseLogin: (() => void) | undefined;
+  private readonly freeSlot: () => void;
+  private readonly openStreams: Set<GuardedStream>;
+
+  constructor(opening: PendingStreamOpen, freeSlot: () => void, openStreams: Set<GuardedStream>) {
+    this.topic = opening.topic;
+    this.argument = opening.argument;
+    this.caller = opening.caller;
+    this.sink = opening.sink;
+    this.freeSlot = freeSlot;
+    this.openStreams = openStreams;
+  }
+
+  next(): Uint8Array | undefined {
+    return this.source?.next();
+  }
+
+  syncedRevision(): number | undefined {
+    return this.source?.syncedRevision?.();
+  }
+
+  isAllowed(): boolean {
+    return this.source !== undefined;
+  }
+
+  close(): void {
+    this.releaseLogin?.();
+    this.freeSlot();
+    this.openStreams.delete(this);
+    this.source?.close();
+  }
 }
 
 export class GuardedStreams {
@@ -48,33 +87,20 @@ export class GuardedStreams {
    * throws. A missing right does not throw: it ends the stream later.
    */
   open(opening: PendingStreamOpen): StreamSource {
-    const stream: GuardedStream = { ...opening, source: undefined, rights: undefined };
-    const freeSlot = this.streamLimiter.acquireSlot(stream.caller.principal);
+    const { principal } = opening.caller;
+    const freeSlot = this.streamLimiter.acquireSlot(principal);
     if (freeSlot instanceof KvorumError) throw freeSlot;
+    const stream = new GuardedStream(opening, freeSlot, this.streams);
     try {
-      if (this.isAllowedNow(stream)) {
-        stream.source = stream.open();
-      } else {
-        const bytes = stream.argument.length;
-        this.options.freshnessGuard.awaitFresh(Infinity, bytes, (isConfirmed) =>
-          this.authorizeAndStart(stream, isConfirmed),
-        );
-      }
+      if (this.isAllowedNow(stream)) stream.source = opening.open();
+      else this.startWhenFresh(stream, opening);
     } catch (error) {
       freeSlot();
       throw error;
     }
     this.streams.add(stream);
-    return {
-      next: () => stream.source?.next(),
-      syncedRevision: () => stream.source?.syncedRevision?.(),
-      isAllowed: () => stream.source !== undefined,
-      close: () => {
-        freeSlot();
-        this.streams.delete(stream);
-        stream.source?.close();
-      },
-    };
+    stream.releaseLogin = this.options.loginActivity.markInUse(principal.tokenId);
+    return stream;
   }
 
   /** The principal of each open stream. */
@@ -123,7 +149,15 @@ export class GuardedStreams {
     return true;
   }
 
-  private authorizeAndStart(stream: GuardedStream, isConfirmed: boolean): void {
+  private startWhenFresh(stream: GuardedStream, opening: PendingStreamOpen): void {
+    // A malformed stream must fail now, while the error can still end only this stream.
+    cachedStreamRights(stream);
+    this.options.freshnessGuard.awaitFresh(Infinity, stream.argument.length, (isConfirmed) =>
+      this.authorizeAndStart(stream, opening, isConfirmed),
+    );
+  }
+
+  private authorizeAndStart(stream: GuardedStream, opening: PendingStreamOpen, isConfirmed: boolean): void {
     const { authorizer } = this.options;
     const { caller, sink } = stream;
     if (!this.streams.has(stream)) return;
@@ -133,7 +167,7 @@ export class GuardedStreams {
     authorizer.reportDecision(caller, rights, denial);
     if (denial !== undefined) return this.deny(stream, denial);
     try {
-      const source = stream.open();
+      const source = opening.open();
       // The source may have ended the stream while it opened.
       if (!this.streams.has(stream)) return source.close();
       stream.source = source;

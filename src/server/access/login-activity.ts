@@ -31,9 +31,9 @@ export class LoginActivity {
     if (!isExpired(token, nowMs)) this.pendingExpiryById.set(token.id, nowMs + accessLimits.loginTtlMs);
   }
 
-  /** Counts the token as in use until the returned function is called. */
-  markInUse(tokenId: Principal['tokenId']): () => void {
-    if (tokenId === undefined || this.table.tokens.get(tokenId)?.isSliding !== true) return () => undefined;
+  /** Counts the token as in use until the returned function is called. Returns none unless it is a sliding login. */
+  markInUse(tokenId: Principal['tokenId']): (() => void) | undefined {
+    if (tokenId === undefined || this.table.tokens.get(tokenId)?.isSliding !== true) return undefined;
     const counts = this.streamCountsById;
     counts.set(tokenId, (counts.get(tokenId) ?? 0) + 1);
     let isHeld = true;
