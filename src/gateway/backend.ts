@@ -74,6 +74,8 @@ export type WatchEvent = WatchFrame;
 export interface WatchTransport {
   /** While it is false, its watches get no events, whatever their credit. */
   readonly isWritable: boolean;
+  /** If true, its watches get no periodic `mark` unless the node is stalled. Default false. */
+  readonly ignoresProgress?: boolean;
   /** Resolves when it is writable, or its watches have been closed. */
   waitForDrain(): Promise<void>;
 }

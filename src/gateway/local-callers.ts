@@ -57,6 +57,7 @@ export class PrincipalCaller implements StreamCaller {
 }
 
 class TransportCaller extends PrincipalCaller {
+  readonly ignoresWatchProgress: boolean;
   private readonly context: GatewayContext;
   private readonly transport: WatchTransport;
   private isAwaitingDrain = false;
@@ -65,6 +66,7 @@ class TransportCaller extends PrincipalCaller {
     super(principal);
     this.context = context;
     this.transport = transport;
+    this.ignoresWatchProgress = transport.ignoresProgress ?? false;
   }
 
   /** After it has returned 0, the node is notified when the transport drains. */

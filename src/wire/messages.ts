@@ -2,7 +2,7 @@
 // otherwise. Both produce the same bytes. Oversized or unusual messages always use the generic codec, which
 // defines the limits and errors.
 
-import { decodeFrame, decodeFrames, packMessage, packMessages, unpackArray } from './codec.js';
+import { decodeFrame, decodeFrames, packMessage, packMessages, packValue, unpackArray } from './codec.js';
 import type { FrameCodec, FrameEncoder, HasKind } from './frame.js';
 import { wireLimits } from './limits.js';
 import { MessageReader } from './message-reader.js';
@@ -33,6 +33,21 @@ export function encodeMessages<T extends HasKind>(frames: readonly T[], codec: F
 /** The frames of a message; binaries in them are views into `bytes`. Throws `PROTOCOL` if it is malformed. */
 export function decodeMessage<T extends HasKind>(bytes: Uint8Array, name: string, codec: FrameCodec<T>): T[] {
   return readMessage(bytes, codec) ?? decodeFrames(bytes, name, codec.decode);
+}
+
+/** Encodes one frame without a message around it, as in the argument of a stream. */
+export function encodeLoneFrame<T extends HasKind>(frame: T, codec: FrameEncoder<T>): Uint8Array {
+  writer.begin();
+  if (!codec.writeFast(writer, frame)) return packValue(codec.encode(frame));
+  // The header of a message with one frame has one byte.
+  return writer.takeMessage(1, writer.nextOffset).subarray(1);
+}
+
+/** Reads what `encodeLoneFrame` wrote. Returns `undefined` if it needs the generic decoder. */
+export function readLoneFrame<T extends HasKind>(bytes: Uint8Array, codec: FrameCodec<T>): T | undefined {
+  reader.begin(bytes);
+  const frame = codec.readFast(reader);
+  return reader.end() ? frame : undefined;
 }
 
 /** A message that is decoded frame by frame, so that a receiver can spread out a large batch of requests. */

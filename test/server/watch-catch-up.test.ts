@@ -36,6 +36,23 @@ test('watchers at the same position share each read', () => {
   expectAllSynced(world);
 });
 
+test('a reader that polls its progress is notified only if nothing else shows that it has caught up', () => {
+  const world = withHistory(200);
+  const unchanged = { ranges: [{ start: 'x', end: 'y' }] };
+  const { revision } = world.bench.machine;
+  const readers = [
+    world.open({ ...unchanged, revision }, true),
+    world.open(unchanged, true),
+    world.open({ ...unchanged, revision }),
+  ];
+  const read = (): number[] => readers.map((reader) => reader.read(Infinity));
+  expect(read()).toEqual([1, 1, 2]);
+  world.bench.store.drain();
+  expect(read()).toEqual([0, 1, 0]);
+  world.time.run(1_000);
+  expect(read()).toEqual([0, 0, 1]);
+});
+
 test('all watchers that share a read learn that its history is compacted', () => {
   const world = withHistory(200);
   world.compact(3);

@@ -7,6 +7,7 @@ import { Prng } from '../../src/base/prng.js';
 import type { KeySpan } from '../../src/kv/commands.js';
 import { subRevisionMax } from '../../src/kv/records/schema.js';
 import { mergeSpans, RangeIndex } from '../../src/server/watch/range-index.js';
+import { WatcherGroups } from '../../src/server/watch/watcher-groups.js';
 import type { WatchRequest } from '../../src/wire/clients/watches.js';
 import { WatchWorld } from './watch-world.js';
 
@@ -124,9 +125,32 @@ test('a watch from now starts at the read barrier, not at the revision its node 
 });
 
 describe('ranges', () => {
-  const span = fc
-    .record({ start: fc.constantFrom('', ...keys), end: fc.constantFrom(undefined, ...keys) })
-    .filter(({ start, end }) => end === undefined || start < end);
+  const span = fc.oneof(
+    fc
+      .record({ start: fc.constantFrom('', ...keys), end: fc.constantFrom(undefined, 'b\0', 'aa', ...keys) })
+      .filter(({ start, end }) => end === undefined || start < end),
+    fc.constantFrom('a', 'b').map((key) => ({ start: key, end: `${key}\0` })),
+  );
+
+  test('share a group only if they are equal, whatever characters they contain', () => {
+    const groups = new WatcherGroups(1);
+    const bounds = ['', ',', ',1', ',1,', '-1', '1', '1,', '1,2', '2', '2,3', '3'];
+    const spans = bounds.flatMap((start, at) => [undefined, ...bounds.slice(at + 1)].map((end) => ({ start, end })));
+    const request = {
+      from: 'now',
+      revision: 0,
+      sub: 0,
+      only: 'all',
+      keysOnly: false,
+      previous: false,
+      resync: false,
+    } as const;
+    for (const ranges of spans.flatMap((first) => spans.map((second) => [first, second]))) {
+      const group = groups.groupFor({ ...request, ranges });
+      expect(group.ranges).toEqual(mergeSpans(ranges));
+      expect(groups.groupFor({ ...request, ranges: ranges.toReversed() })).toBe(group);
+    }
+  });
 
   test('are found by the keys they contain, after any additions and removals', () => {
     fc.assert(

@@ -97,8 +97,8 @@ export class WatchWorld {
     }
   }
 
-  open(request: Partial<WatchRequest>): Reader {
-    const reader = new Reader(this, { ...plainRequest, ...request });
+  open(request: Partial<WatchRequest>, ignoresWatchProgress = false): Reader {
+    const reader = new Reader(this, { ...plainRequest, ...request }, ignoresWatchProgress);
     this.readers.push(reader);
     return reader;
   }
@@ -152,10 +152,10 @@ export class Reader implements StreamSink {
   private set: { readonly revision: number; readonly found: Map<string, string> } | undefined;
   private isClosed = false;
 
-  constructor(world: WatchWorld, request: WatchRequest) {
+  constructor(world: WatchWorld, request: WatchRequest, ignoresWatchProgress = false) {
     this.world = world;
     this.request = request;
-    this.source = world.hub.open(encodeWatchRequest(request), this);
+    this.source = world.hub.open(encodeWatchRequest(request), this, { ignoresWatchProgress });
   }
 
   wake(): void {}

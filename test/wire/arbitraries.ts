@@ -590,6 +590,21 @@ const watchedChange = fc
   .record({ record, sub: fc.nat(), previous: fc.option(record, { nil: undefined }) })
   .map(({ record: { modRevision: _, ...of }, ...rest }) => ({ ...of, ...rest }));
 
+export const watchRequest = fc.record({
+  kind: fc.constant('watch' as const),
+  ranges: fc.oneof(
+    fc.array(fc.record({ start, end }), { maxLength: 3 }),
+    fc.array(fc.record({ start: shortKey, end: shortKey }), { maxLength: wireLimits.watchRangesMax, size: 'max' }),
+  ),
+  from: fc.constantFrom('now' as const, 'place' as const, 'current' as const),
+  revision: uint,
+  sub: uint.filter((sub) => sub < 2 ** 32),
+  only: fc.constantFrom('all' as const, 'puts' as const, 'deletes' as const),
+  keysOnly: fc.boolean(),
+  previous: fc.boolean(),
+  resync: fc.boolean(),
+});
+
 export const watchFrameOf = {
   begun: fc.record({ kind: fc.constant('begun' as const), revision: uint }),
   changes: fc.record({

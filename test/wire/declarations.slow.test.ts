@@ -7,7 +7,12 @@ import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/r
 import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
 import { keyRecordRow, fastKeyRecordRow } from '../../src/wire/clients/key-record.js';
 import { clientFrames } from '../../src/wire/clients/requests.js';
-import { watchFrames } from '../../src/wire/clients/watches.js';
+import {
+  decodeWatchRequest,
+  encodeWatchRequest,
+  watchFrames,
+  watchRequestFrame,
+} from '../../src/wire/clients/watches.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
 import {
   defineFrame,
@@ -18,6 +23,7 @@ import {
   type HasKind,
 } from '../../src/wire/frame.js';
 import { count, type RowCodec } from '../../src/wire/fields.js';
+import { fieldLimits, wireLimits } from '../../src/wire/limits.js';
 import { MessageReader } from '../../src/wire/message-reader.js';
 import { encodeMessage } from '../../src/wire/messages.js';
 import { peerFrames } from '../../src/wire/peers/frames.js';
@@ -34,6 +40,7 @@ import {
   record,
   serverFrameOf,
   watchFrameOf,
+  watchRequest,
 } from './arbitraries.js';
 
 interface Case {
@@ -55,6 +62,7 @@ const cases = [
   ...casesOf('client', clientFrames, clientFrameOf),
   ...casesOf('server', serverFrames, serverFrameOf),
   ...casesOf('watch', watchFrames, watchFrameOf),
+  ...casesOf('argument of', { watch: watchRequestFrame }, { watch: watchRequest }),
   ...casesOf('peer', peerFrames, peerFrameOf),
   ...casesOf('raft', raftFrames, raftMessageOf),
 ];
@@ -231,6 +239,7 @@ describe('fast paths', () => {
       'server streamData',
       'server transacted',
       'watch changes',
+      'argument of watch',
     ]);
   });
 
@@ -274,5 +283,36 @@ describe('fast paths', () => {
       { numRuns: 3_000 },
     );
     expect(takenCount).toBeGreaterThan(100);
+  });
+});
+
+describe('the argument of a watch', () => {
+  const bound = 'k'.repeat(fieldLimits.rangeBoundBytesMax + 1);
+  const invalidFields = [
+    ...['from', 'revision', 'sub', 'only', 'keysOnly', 'previous', 'resync'].flatMap((name) =>
+      [-1, 1.5, NaN, 2 ** 53, 'constructor', undefined].map((value) => ({ [name]: value })),
+    ),
+    { sub: 2 ** 32 },
+    { ranges: [{ start: bound, end: undefined }] },
+    { ranges: [{ start: '', end: bound }] },
+    { ranges: Array.from({ length: wireLimits.watchRangesMax + 1 }, () => ({ start: 'a', end: 'b' })) },
+  ];
+
+  it('has the bytes of its declaration, and round-trips', () => {
+    fc.assert(
+      fc.property(watchRequest, (request) => {
+        const bytes = encodeWatchRequest(request);
+        expect(Buffer.from(bytes).equals(packValue(watchRequestFrame.encode(request)))).toBe(true);
+        expect(decodeWatchRequest(bytes)).toEqual(request);
+      }),
+    );
+  });
+
+  it('stays invalid if one of its fields is', () => {
+    const [request] = fc.sample(watchRequest, 1);
+    for (const invalid of invalidFields) {
+      const bytes = encodeWatchRequest({ ...request!, ...invalid });
+      expect(() => decodeWatchRequest(bytes), Object.entries(invalid).join()).toThrow(/must be/);
+    }
   });
 });

@@ -66,6 +66,11 @@ export interface Caller {
   readonly supportsHealth?: boolean;
   /** Whether the caller cannot decode values above `kvLimits.valueBytesMax`. Default false. */
   readonly isProtocol3?: boolean;
+  /**
+   * Whether it polls the progress of its watches. They then get a progress notification only if the node is
+   * stalled, or if they catch up while no other payload is waiting. Default false.
+   */
+  readonly ignoresWatchProgress?: boolean;
   /** The caller has disconnected. Responses to it are dropped. */
   readonly isGone: boolean;
   /**

@@ -33,6 +33,7 @@ class LocalLink implements StreamCaller {
   readonly address: string;
   readonly supportsSlots: boolean;
   readonly supportsHealth: boolean;
+  readonly ignoresWatchProgress: boolean;
   /**
    * The pending requests. They are keyed by an internal id, so that a caller that reuses an id still gets one
    * response per request.
@@ -50,6 +51,7 @@ class LocalLink implements StreamCaller {
     this.address = caller.address;
     this.supportsSlots = caller.supportsSlots;
     this.supportsHealth = caller.supportsHealth ?? false;
+    this.ignoresWatchProgress = caller.ignoresWatchProgress ?? false;
   }
 
   get isGone(): boolean {

@@ -142,12 +142,17 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     return this.isStalled ? undefined : this.syncedRevision;
   }
 
-  open(argument: Uint8Array, sink: StreamSink, caller?: Pick<Caller, 'isProtocol3'>): StreamSource {
+  open(
+    argument: Uint8Array,
+    sink: StreamSink,
+    caller?: Pick<Caller, 'isProtocol3' | 'ignoresWatchProgress'>,
+  ): StreamSource {
     const request = decodeWatchRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     const group = this.groups.groupFor(request);
     const watcher = new Watcher(group, request.resync, sink, this);
     watcher.isProtocol3 = caller?.isProtocol3 ?? false;
+    watcher.ignoresProgress = caller?.ignoresWatchProgress ?? false;
     group.watchers.add(watcher);
     watcher.indexInHub = this.watchers.length;
     this.watchers.push(watcher);
@@ -350,7 +355,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       last.indexInHub = indexInHub;
     }
     watcher.indexInHub = -1;
-    watcher.cancelReadBarrier();
+    watcher.cancelReadBarrier?.();
     this.groups.remove(watcher);
     this.watchersAwaitingMemory.delete(watcher);
     if (this.watchers.length === 0) this.onLastWatcherClosed();
@@ -390,7 +395,8 @@ export class WatchHub implements StreamTopic, WatcherOwner {
     );
     watcher.deliveryState = syncedState;
     this.syncedWatcherCount++;
-    this.notifyProgress(watcher);
+    // Any payload wakes the reader, which can then see that the watcher is synced.
+    if (watcher.isIdle || this.needsProgress(watcher)) this.notifyProgress(watcher);
   }
 
   private markUnsynced(watcher: Watcher, deliveryState: UnsyncedState): void {
@@ -414,10 +420,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
         if (this.nextProgressIndex >= this.watchers.length) this.nextProgressIndex = 0;
         const watcher = this.watchers[this.nextProgressIndex++];
         // Buffered payloads already show progress.
-        if (watcher?.isIdle === true) this.notifyProgress(watcher);
+        if (watcher?.isIdle === true && this.needsProgress(watcher)) this.notifyProgress(watcher);
       }
       this.armProgressTimer();
     });
+  }
+
+  private needsProgress(watcher: Watcher): boolean {
+    return !watcher.ignoresProgress || this.isStalled;
   }
 
   private notifyProgress(watcher: Watcher): void {

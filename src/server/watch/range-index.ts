@@ -1,6 +1,6 @@
-// An interval tree that finds all watched key ranges containing a given key. It is a treap ordered by range
-// start, in which each node also stores the largest end in its subtree. Priorities are random, so its balance
-// does not depend on insertion order.
+// Finds all watched key ranges that contain a given key. Ranges of one key, the most numerous kind, are in a hash
+// table. The others are in an interval tree: a treap ordered by range start, in which each node also stores the
+// largest end in its subtree. Priorities are random, so its balance does not depend on insertion order.
 
 import type { ByteString } from '../../base/bytes.js';
 import { Prng } from '../../base/prng.js';
@@ -19,10 +19,15 @@ interface TreapNode<T> {
   right: TreapNode<T> | undefined;
 }
 
+/** Its own class distinguishes it from any value. */
+class ValueSet<T> extends Set<T> {}
+
 export class RangeIndex<T> {
   private readonly random: Prng;
+  /** Most keys have one value, which needs no set. */
+  private readonly valuesBySingleKey = new Map<ByteString, T | ValueSet<T>>();
   private root: TreapNode<T> | undefined;
-  private rangeCount = 0;
+  private treeRangeCount = 0;
 
   /** `seed` must be unknown to the clients that choose the ranges. */
   constructor(seed: number) {
@@ -31,28 +36,45 @@ export class RangeIndex<T> {
 
   /** The number of distinct ranges. */
   get size(): number {
-    return this.rangeCount;
+    return this.treeRangeCount + this.valuesBySingleKey.size;
   }
 
   add(span: KeySpan, value: T): void {
-    this.root = this.insert(this.root, span, value);
+    if (isSingleKey(span)) this.addSingleKey(span.start, value);
+    else this.root = this.insert(this.root, span, value);
   }
 
   /** Does nothing if the value is not registered for this range. */
   remove(span: KeySpan, value: T): void {
-    this.root = this.removeFrom(this.root, span, value);
+    if (isSingleKey(span)) this.removeSingleKey(span.start, value);
+    else this.root = this.removeFrom(this.root, span, value);
   }
 
   /** Calls `visit` for each value of each range that contains the key. */
   visitContaining(key: ByteString, visit: (value: T) => void): void {
+    const found = this.valuesBySingleKey.size === 0 ? undefined : this.valuesBySingleKey.get(key);
+    if (found instanceof ValueSet) for (const value of found) visit(value);
+    else if (found !== undefined) visit(found);
     visitSubtree(this.root, key, visit);
+  }
+
+  private addSingleKey(key: ByteString, value: T): void {
+    const found = this.valuesBySingleKey.get(key);
+    if (found instanceof ValueSet) found.add(value);
+    else this.valuesBySingleKey.set(key, found === undefined ? value : new ValueSet([found, value]));
+  }
+
+  private removeSingleKey(key: ByteString, value: T): void {
+    const found = this.valuesBySingleKey.get(key);
+    const wasLast = found instanceof ValueSet ? found.delete(value) && found.size === 0 : found === value;
+    if (wasLast) this.valuesBySingleKey.delete(key);
   }
 
   private insert(node: TreapNode<T> | undefined, span: KeySpan, value: T): TreapNode<T> {
     if (node === undefined) {
       const { start, end } = span;
       const priority = this.random.fraction();
-      this.rangeCount++;
+      this.treeRangeCount++;
       return {
         start,
         end,
@@ -81,11 +103,19 @@ export class RangeIndex<T> {
     if (order < 0) node.left = this.removeFrom(node.left, span, value);
     else if (order > 0) node.right = this.removeFrom(node.right, span, value);
     else if (node.values.delete(value) && node.values.size === 0) {
-      this.rangeCount--;
+      this.treeRangeCount--;
       return merge(node.left, node.right);
     }
     return updateMaxEnd(node);
   }
+}
+
+function isEmptySpan({ start, end }: KeySpan): boolean {
+  return end !== undefined && start >= end;
+}
+
+function isSingleKey({ start, end }: KeySpan): boolean {
+  return end?.length === start.length + 1 && end.charCodeAt(start.length) === 0 && end.startsWith(start);
 }
 
 function visitSubtree<T>(node: TreapNode<T> | undefined, key: ByteString, visit: (value: T) => void): void {
@@ -139,10 +169,10 @@ function compareSpans(a: KeySpan, b: KeySpan): number {
 }
 
 /** Merges ranges into the fewest disjoint, ascending ranges that cover the same keys. */
-export function mergeSpans(spans: readonly KeySpan[]): KeySpan[] {
+export function mergeSpans(spans: readonly KeySpan[]): readonly KeySpan[] {
+  if (spans.length === 1 && !spans.some(isEmptySpan)) return spans;
   const found: { start: ByteString; end: ByteString | undefined }[] = [];
-  for (const { start, end } of [...spans].sort(compareSpans)) {
-    if (end !== undefined && start >= end) continue;
+  for (const { start, end } of spans.filter((span) => !isEmptySpan(span)).sort(compareSpans)) {
     const last = found.at(-1);
     if (last === undefined || (last.end !== undefined && start > last.end)) found.push({ start, end });
     else if (last.end !== undefined && (end === undefined || end > last.end)) last.end = end;

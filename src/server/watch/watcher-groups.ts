@@ -2,6 +2,7 @@
 // memory used by their ranges is bounded.
 
 import { KvorumError } from '../../base/errors.js';
+import type { KeySpan } from '../../kv/commands.js';
 import type { Version } from '../../kv/records/schema.js';
 import type { RevisionBatch } from '../../kv/state-machine.js';
 import type { WatchRequest } from '../../wire/clients/watches.js';
@@ -34,7 +35,7 @@ export class WatcherGroups {
     const { only: eventFilter, keysOnly, previous } = request;
     const ranges = mergeSpans(request.ranges);
     if (ranges.length === 0) throw new KvorumError('INVALID_ARGUMENT', 'a watch needs a non-empty key range');
-    const groupKey = JSON.stringify([eventFilter, keysOnly, previous, ranges]);
+    const groupKey = toGroupKey(request, ranges);
     const known = this.groupsByKey.get(groupKey);
     if (known !== undefined) return known;
     if (this.groupKeyBytes + groupKey.length > groupKeyBytesMax) {
@@ -111,6 +112,13 @@ export class WatcherGroups {
     }
     return wanted ?? matchingGroups;
   }
+}
+
+/** Each bound follows its length, so that different ranges never give the same text. */
+function toGroupKey({ only, keysOnly, previous }: WatchRequest, ranges: readonly KeySpan[]): string {
+  const parts: (string | number)[] = [only, Number(keysOnly), Number(previous)];
+  for (const { start, end } of ranges) parts.push(start.length, start, end?.length ?? -1, end ?? '');
+  return parts.join();
 }
 
 function matchesGroup(group: WatcherGroup, version: Version): boolean {

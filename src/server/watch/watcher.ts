@@ -82,14 +82,16 @@ export class Watcher implements StreamSource {
   /** The watcher's index in the hub's list, or -1 once it is closed. */
   indexInHub = -1;
   /** Cancels the read barrier of a watch that has not started. */
-  cancelReadBarrier: () => void = () => undefined;
+  cancelReadBarrier: (() => void) | undefined;
   /** The hub's read counter at this watcher's last read. */
   lastReadSequence = 0;
   /** The client cannot decode large values, so its watch ends before the first one. */
   isProtocol3 = false;
+  /** See `Caller.ignoresWatchProgress`. */
+  ignoresProgress = false;
   private bufferedBytes = 0;
   private readonly owner: WatcherOwner;
-  private readonly queuedPayloads: QueuedPayload[] = [];
+  private queuedPayloads: QueuedPayload[] = [];
 
   constructor(group: WatcherGroup, resyncsIfCompacted: boolean, sink: StreamSink, owner: WatcherOwner) {
     this.group = group;
@@ -113,7 +115,9 @@ export class Watcher implements StreamSource {
 
   enqueuePayload(payload: Payload, stateBefore?: UnsyncedState | ResyncState): void {
     assert(!this.isClosed, 'a closed watcher would never release a payload');
-    this.queuedPayloads.push({ payload, stateBefore });
+    // A push would allocate 17 slots, which a watcher that stays idle would keep.
+    if (this.isIdle) this.queuedPayloads = [{ payload, stateBefore }];
+    else this.queuedPayloads.push({ payload, stateBefore });
     this.bufferedBytes += payload.bytes.length;
     if (payload.refCount++ === 0) this.owner.onBufferedBytesChanged(payload.bytes.length);
     this.sink.wake();

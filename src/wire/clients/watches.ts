@@ -3,9 +3,10 @@
 // compacted, it receives the current state instead (resync). The underlying stream provides ordering and flow
 // control.
 
+import { copyToPooled } from '../../base/bytes.js';
 import type { KeyRecord, KeySpan } from '../../kv/commands.js';
 import { kvLimits } from '../../kv/commands.js';
-import { packValue, unpackArray } from '../codec.js';
+import { unpackArray } from '../codec.js';
 import {
   boolean,
   count,
@@ -24,25 +25,30 @@ import {
 import { withFastPath, defineFrame, frameCodec, type FrameValue, type FrameTable } from '../frame.js';
 import type { MessageReader } from '../message-reader.js';
 import type { MessageWriter } from '../message-writer.js';
-import { decodeMessage, encodeMessage } from '../messages.js';
-import { subRevisionMax, wireLimits } from '../limits.js';
+import { decodeMessage, encodeLoneFrame, encodeMessage, readLoneFrame } from '../messages.js';
+import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 import { fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
 
 export const watchTopic = 'watch';
 
 const spanRow = defineRow('range', { start: rangeBound, end: optional(rangeBound) });
 
-const watchRequestFrame = defineFrame(1, 'watch', {
+const startCodes = { now: 0, place: 1, current: 2 } as const;
+const filterCodes = { all: 0, puts: 1, deletes: 2 } as const;
+const startNames = Object.keys(startCodes) as (keyof typeof startCodes)[];
+const filterNames = Object.keys(filterCodes) as (keyof typeof filterCodes)[];
+
+const declaredRequestFrame = defineFrame(1, 'watch', {
   ranges: rowListField<KeySpan>(spanRow, wireLimits.watchRangesMax),
   /**
    * Where the watch starts. `now`: after all writes that precede the request. `place`: after the position
    * given by `revision` and `sub`. `current`: like `now`, but the current state is sent first.
    */
-  from: enumField({ now: 0, place: 1, current: 2 }),
+  from: enumField(startCodes),
   revision: count,
   sub: uint(subRevisionMax),
   /** Which changes to deliver. */
-  only: enumField({ all: 0, puts: 1, deletes: 2 }),
+  only: enumField(filterCodes),
   /** Send empty values. */
   keysOnly: boolean,
   /** Include the key's previous record with each change. */
@@ -50,16 +56,77 @@ const watchRequestFrame = defineFrame(1, 'watch', {
   /** If the history was compacted, send the current state rather than end with `COMPACTED`. */
   resync: boolean,
 });
-export type WatchRequest = Omit<FrameValue<typeof watchRequestFrame>, 'kind'>;
+type WatchRequestFrame = FrameValue<typeof declaredRequestFrame>;
+export type WatchRequest = Omit<WatchRequestFrame, 'kind'>;
+
+export const watchRequestFrame = withFastPath(declaredRequestFrame, writeRequest, readRequest, isWellTyped);
+const requestCodec = frameCodec<WatchRequestFrame>({ watch: watchRequestFrame });
 
 /** A stream accepts an argument of at most `wireLimits.streamArgumentBytesMax`. */
 export function encodeWatchRequest(request: WatchRequest): Uint8Array {
-  return packValue(watchRequestFrame.encode({ kind: 'watch', ...request }));
+  const { ranges, from, revision, sub, only, keysOnly, previous, resync } = request;
+  return encodeLoneFrame(
+    { kind: 'watch', ranges, from, revision, sub, only, keysOnly, previous, resync },
+    requestCodec,
+  );
 }
 
 /** Throws `PROTOCOL` if the request is malformed. */
 export function decodeWatchRequest(bytes: Uint8Array): WatchRequest {
-  return watchRequestFrame.decode(unpackArray(bytes));
+  // A stream keeps its argument, which V8 stores in its heap until something takes a view of it. A copy is cheaper.
+  return readLoneFrame(copyToPooled(bytes), requestCodec) ?? watchRequestFrame.decode(unpackArray(bytes));
+}
+
+/** The fast path would turn a value of another type into a valid one, which no decoder could reject. */
+function isWellTyped({ from, revision, sub, only, keysOnly, previous, resync }: WatchRequest): boolean {
+  const hasCounts = Number.isSafeInteger(revision) && revision >= 0 && Number.isSafeInteger(sub) && sub >= 0;
+  const hasBooleans = typeof keysOnly === 'boolean' && typeof previous === 'boolean' && typeof resync === 'boolean';
+  return hasCounts && hasBooleans && startNames.includes(from) && filterNames.includes(only);
+}
+
+function writeRequest(into: MessageWriter, request: WatchRequest): void {
+  into.writeArrayHeader(request.ranges.length * spanRow.fieldCount);
+  for (const { start, end } of request.ranges) {
+    into.writeByteString(start);
+    if (end === undefined) into.writeNil();
+    else into.writeByteString(end);
+  }
+  into.writeUint(startCodes[request.from]);
+  into.writeUint(request.revision);
+  into.writeUint(request.sub);
+  into.writeUint(filterCodes[request.only]);
+  into.writeBoolean(request.keysOnly);
+  into.writeBoolean(request.previous);
+  into.writeBoolean(request.resync);
+}
+
+function readRequest(reader: MessageReader): WatchRequestFrame {
+  return {
+    kind: 'watch',
+    ranges: readRanges(reader),
+    from: startNames[reader.readUint(startNames.length - 1)] as WatchRequest['from'],
+    revision: reader.readUint(),
+    sub: reader.readUint(subRevisionMax),
+    only: filterNames[reader.readUint(filterNames.length - 1)] as WatchRequest['only'],
+    keysOnly: reader.readBoolean(),
+    previous: reader.readBoolean(),
+    resync: reader.readBoolean(),
+  };
+}
+
+/** The array has no spare capacity, because a watch keeps it. */
+function readRanges(reader: MessageReader): KeySpan[] {
+  const length = reader.readArrayHeader() / spanRow.fieldCount;
+  const isValid = Number.isInteger(length) && length <= wireLimits.watchRangesMax;
+  const ranges = new Array<KeySpan>(isValid ? length : reader.requestFallback());
+  for (let at = 0; at < ranges.length; at++) {
+    const start = reader.readByteString(fieldLimits.rangeBoundBytesMax);
+    ranges[at] = {
+      start,
+      end: reader.consumeNil() ? undefined : reader.readByteString(fieldLimits.rangeBoundBytesMax),
+    };
+  }
+  return ranges;
 }
 
 /** The watch has started, and all changes after this revision follow. */

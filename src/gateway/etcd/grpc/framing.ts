@@ -5,6 +5,7 @@ import type { Millis } from '../../../base/env.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { MessageInit, MessageName } from '../proto/schema.js';
+import { tryEncodeWatchResponse } from '../proto/watch-response.js';
 
 /** A compression flag and a 32-bit length. */
 const prefixBytes = 5;
@@ -25,10 +26,14 @@ export function framePrefix(length: number): Buffer {
 }
 
 export function encodeFrame<Name extends MessageName>(name: Name, message: MessageInit<Name>): Buffer {
-  const bytes = encodeMessage(name, message, blankPrefix);
-  const frame = bytes.length <= inlineBytesMax ? copyToPooled(bytes) : asBuffer(bytes);
+  const fast = name === 'WatchResponse' ? tryEncodeWatchResponse(message, prefixBytes) : undefined;
+  const frame = fast ?? toBuffer(encodeMessage(name, message, blankPrefix));
   frame.writeUInt32BE(frame.length - prefixBytes, 1);
   return frame;
+}
+
+function toBuffer(bytes: Uint8Array): Buffer {
+  return bytes.length <= inlineBytesMax ? copyToPooled(bytes) : asBuffer(bytes);
 }
 
 /** Reassembles messages from the chunks of a stream. Its memory grows with the bytes received, not announced. */

@@ -2,13 +2,11 @@
 // writes them into one buffer, and gives the same bytes as `encodeMessage`. Their numbers must be 0 .. 2^53-1.
 
 import { allocatePooled, writeByteString } from '../../../base/bytes.js';
+import { bytesUnlessZero, lengthTag, nestedBytes, varintTag, writeField, writeUnlessZero } from './fields.js';
 import type { MessageInit } from './schema.js';
 
 type KeyValue = MessageInit<'KeyValue'>;
 type Event = MessageInit<'Event'>;
-
-const varintTag = (fieldNumber: number): number => fieldNumber << 3;
-const lengthTag = (fieldNumber: number): number => (fieldNumber << 3) | 2;
 
 const keyTag = lengthTag(1);
 const createRevisionTag = varintTag(2);
@@ -78,35 +76,4 @@ function writeKeyValueField(target: Buffer, start: number, tag: number, keyValue
     at += value.length;
   }
   return writeUnlessZero(target, at, leaseTag, lease);
-}
-
-/** The size of a nested message with its tag and length. */
-function nestedBytes(length: number): number {
-  return 1 + varintBytes(length) + length;
-}
-
-function bytesUnlessZero(number = 0): number {
-  return number === 0 ? 0 : 1 + varintBytes(number);
-}
-
-function varintBytes(number: number): number {
-  if (number < 0x4000) return number < 0x80 ? 1 : 2;
-  let bytes = 3;
-  for (let limit = 0x20_0000; number >= limit; limit *= 0x80) bytes++;
-  return bytes;
-}
-
-function writeUnlessZero(target: Buffer, at: number, tag: number, number = 0): number {
-  return number === 0 ? at : writeField(target, at, tag, number);
-}
-
-/** Writes a tag of one byte and a varint, which is the field's value or its length. */
-function writeField(target: Buffer, start: number, tag: number, number: number): number {
-  let at = start;
-  let rest = number;
-  target[at++] = tag;
-  for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 0x80)) target[at++] = (rest % 0x80) | 0x80;
-  for (; rest >= 0x80; rest >>>= 7) target[at++] = rest | 0x80;
-  target[at++] = rest;
-  return at;
 }

@@ -5,6 +5,7 @@ import { encodeMessage } from './binary.js';
 import { toJson } from './json.js';
 import { encodeEvents } from './key-values.js';
 import type { MessageInit, MessageName } from './schema.js';
+import { tryEncodeWatchResponse } from './watch-response.js';
 
 interface JsonField {
   readonly name: string;
@@ -23,7 +24,8 @@ export function encodeCached<Name extends MessageName>(
   own: MessageInit<Name>,
   shared: readonly MessageInit<Name>[],
 ): Uint8Array[] {
-  const parts = [encodeMessage(name, own)];
+  const fast = name === 'WatchResponse' ? tryEncodeWatchResponse(own, 0) : undefined;
+  const parts = [fast ?? encodeMessage(name, own)];
   for (const message of shared) {
     let bytes = encodedMessages.get(message);
     if (bytes === undefined) encodedMessages.set(message, (bytes = encodeShared(name, message)));

@@ -47,6 +47,8 @@ export function watchService(context: EtcdContext): Handlers {
 
 class WatchStream implements WatcherOwner, WatchTransport {
   readonly transport: WatchTransport = this;
+  /** The stream asks its watches for their progress when it needs it. */
+  readonly ignoresProgress = true;
   readonly context: EtcdContext;
   readonly largeRevisionPermit: LargeRevisionPermit;
   readonly call: EtcdCall;
@@ -171,7 +173,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     const watcher = new Watcher(this, chosenId || this.allocateWatchId(), request, Math.min(applied, after));
     this.watchers.set(watcher.id, watcher);
     if (request.progress_notify) this.scheduleNotifications();
-    await watcher.open(span, after);
+    return watcher.open(span, after);
   }
 
   /** The barrier reveals nothing, so it needs no credentials. Each watch has its own access check. */

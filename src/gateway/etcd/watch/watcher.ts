@@ -66,7 +66,8 @@ export class Watcher implements WatchListener, RevisionEventCollector {
   private handle: WatchHandle | undefined;
   /** The revision in the last header. */
   private reportedRevision: Revision;
-  /** Set until the create request has been answered. */
+  /** The create request has not been answered yet. */
+  private isCreatePending = true;
   private onCreateResponse: (() => void) | undefined;
   /** Whole revisions that wait for the rest of their delivery, to share a response with it. */
   private unsentGroups: EventGroup[] = [];
@@ -112,8 +113,11 @@ export class Watcher implements WatchListener, RevisionEventCollector {
     this.handle?.releaseHeldEvents();
   }
 
-  /** Watches the changes after `revision`. Resolves once the create request has been answered. */
-  open(span: KeySpan, revision: Revision): Promise<void> {
+  /**
+   * Watches the changes after `revision`. If the create request cannot be answered at once, returns a promise that
+   * resolves when it has been.
+   */
+  open(span: KeySpan, revision: Revision): Promise<void> | undefined {
     const { dropsPuts, dropsDeletes, wantsPrevious } = this.options;
     const { context, call } = this.owner;
     const only = dropsPuts ? 'deletes' : dropsDeletes ? 'puts' : 'all';
@@ -129,11 +133,10 @@ export class Watcher implements WatchListener, RevisionEventCollector {
       previous,
       resync: false,
     } as const;
-    return new Promise((resolve) => {
-      this.onCreateResponse = resolve;
-      this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
-      if (this.handle.isAccepted()) this.sendCreated();
-    });
+    this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
+    if (!this.handle.isAccepted()) return new Promise((resolve) => (this.onCreateResponse = resolve));
+    this.sendCreated();
+    return undefined;
   }
 
   /**
@@ -142,9 +145,7 @@ export class Watcher implements WatchListener, RevisionEventCollector {
    */
   syncedRevision(): Revision | undefined {
     const revision =
-      this.onCreateResponse === undefined && this.partialRevisionGroups.length === 0
-        ? this.handle?.syncedRevision()
-        : undefined;
+      !this.isCreatePending && this.partialRevisionGroups.length === 0 ? this.handle?.syncedRevision() : undefined;
     return revision !== undefined && revision >= Math.max(this.options.startRevision, this.reportedRevision)
       ? revision
       : undefined;
@@ -203,7 +204,7 @@ export class Watcher implements WatchListener, RevisionEventCollector {
   }
 
   private reject(reason: string): void {
-    if (this.onCreateResponse === undefined) return this.cancel({ cancel_reason: reason });
+    if (!this.isCreatePending) return this.cancel({ cancel_reason: reason });
     this.owner.rejectCreate(reason);
     this.close();
   }
@@ -240,9 +241,10 @@ export class Watcher implements WatchListener, RevisionEventCollector {
   }
 
   private sendCreated(): void {
-    if (this.onCreateResponse === undefined) return;
+    if (!this.isCreatePending) return;
+    this.isCreatePending = false;
     this.send({ created: true }, this.reportedRevision);
-    this.onCreateResponse();
+    this.onCreateResponse?.();
     this.onCreateResponse = undefined;
   }
 

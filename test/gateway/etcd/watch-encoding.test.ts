@@ -1,10 +1,11 @@
-// The fast encoder of watch events against the general protobuf encoder.
+// The fast encoders of watch responses against the general protobuf encoder.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { toByteString, toHex } from '../../../src/base/bytes.js';
 import { encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { encodeEvents } from '../../../src/gateway/etcd/proto/key-values.js';
+import { tryEncodeWatchResponse } from '../../../src/gateway/etcd/proto/watch-response.js';
 import { iterations } from '../../iterations.js';
 
 /** Numbers next to every power of two, where a varint grows or 32-bit arithmetic ends. */
@@ -42,4 +43,38 @@ test('the fast encoder of events gives the bytes of the general encoder', () => 
     }),
     { numRuns: iterations(10_000, 300) },
   );
+});
+
+const id = fc.constantFrom(0n, 1n, 2n ** 64n - 1n);
+const signedNumber = fc.oneof({ arbitrary: number, weight: 9 }, fc.constantFrom(-1, 2 ** 63));
+const rarely = <T>(value: fc.Arbitrary<T>) => fc.oneof({ arbitrary: fc.constant(undefined), weight: 9 }, value);
+const response = fc.record(
+  {
+    header: fc.record(
+      { cluster_id: id, member_id: id, revision: signedNumber, raft_term: number },
+      { requiredKeys: [] },
+    ),
+    watch_id: fc.oneof({ arbitrary: number.map(BigInt), weight: 9 }, fc.constantFrom(-1n, 2n ** 53n + 1n)),
+    created: fc.boolean(),
+    canceled: fc.boolean(),
+    fragment: fc.boolean(),
+    compact_revision: rarely(number),
+    cancel_reason: rarely(fc.string()),
+    events: rarely(fc.constant([{}])),
+  },
+  { requiredKeys: [] },
+);
+
+test('the fast encoder of a watch response gives the bytes of the general encoder, or none', () => {
+  let encodedCount = 0;
+  fc.assert(
+    fc.property(response, fc.nat(5), (given, prefixBytes) => {
+      const fast = tryEncodeWatchResponse(given, prefixBytes);
+      if (fast === undefined) return;
+      encodedCount++;
+      expect(toHex(fast)).toBe(toHex(encodeMessage('WatchResponse', given, new Uint8Array(prefixBytes))));
+    }),
+    { numRuns: iterations(10_000, 500) },
+  );
+  expect(encodedCount).toBeGreaterThan(100);
 });
