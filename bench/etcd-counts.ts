@@ -1,15 +1,16 @@
 // npm run bench:run -- etcd-counts: the server CPU time of counts and listings through the etcd API, compared with
 // etcd, on three nodes each. Needs Go, the client and etcd (bench/etcd/etcd.sh install, or ETCD_BIN). Takes a minute.
 //
-//   npm run bench:run -- etcd-counts [count] [page] [list] [--seconds 1.5] [--rounds 3] [--keys 30000] [--no-etcd]
+//   npm run bench:run -- etcd-counts [count] [page] [list] [deleted] [--seconds 1.5] [--rounds 3] [--keys 30000] [--no-etcd]
 //
 // count: a count of `--keys` keys with values of 1 KB.
 // page: their first 500 with the count, as kube-apiserver requests them.
 // list: all of them in such pages, at the revision of the first.
-// Before each operation, one key in the range is created or deleted; the CPU time includes that write. Requests go
-// to the nodes in turn, as those of etcd's Go client do, and every count is checked. The CPU time is the sum over the
-// three nodes. The systems take turns, and each ratio is the median of the rounds. On a busy machine a round has
-// few operations, and the time of idle nodes and of V8's compiler then dominates.
+// deleted: kvorum alone, on one node: small ranges beside 200,000 deleted keys, compared with the same ranges elsewhere.
+// Before each of the first three, one key in the range is created or deleted; the CPU time includes that write.
+// Requests go to the nodes in turn, as those of etcd's Go client do, and every count is checked. The CPU time is the
+// sum over the three nodes. The systems take turns, and each ratio is the median of the rounds. On a busy machine a
+// round has few operations, and the time of idle nodes and of V8's compiler then dominates.
 
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { parseArgs } from 'node:util';
@@ -28,6 +29,7 @@ import {
   startSystems,
   type System,
 } from './etcd-systems.js';
+import { measureRangesBesideDeletedKeys } from './ranges-beside-deleted.js';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -120,7 +122,7 @@ interface Workload {
 const workloads: Record<string, Workload> = {
   count: { label: 'count', goal: '<= 2', read: (lister, count) => lister.range({ count_only: true }, count) },
   page: { label: 'first page', goal: '<= 2', read: (lister, count) => lister.range({ limit: pageKeys }, count) },
-  list: { label: 'full listing', goal: '', read: (lister, count) => lister.list(count) },
+  list: { label: 'full listing', goal: '<= 1.1', read: (lister, count) => lister.list(count) },
 };
 
 interface Round {
@@ -142,7 +144,9 @@ async function measure(lister: Lister, workload: Workload, durationSeconds: numb
   return { operations, cpuMicroseconds };
 }
 
-try {
+const isSelected = (name: string): boolean => positionals.length === 0 || positionals.includes(name);
+
+async function compareWithEtcd(): Promise<void> {
   const systems = await startSystems(!values['no-etcd']);
   for (const system of systems) {
     const load = open(system, 16, keys, '-op=fill', '-size=1024');
@@ -152,7 +156,7 @@ try {
   const listers = systems.map((system) => new Lister(system));
   const rows: string[][] = [];
   for (const [name, workload] of Object.entries(workloads)) {
-    if (positionals.length > 0 && !positionals.includes(name)) continue;
+    if (!isSelected(name)) continue;
     for (const lister of listers) await measure(lister, workload, warmUpRounds * seconds);
     const results = await alternately(listers, Number(values.rounds), (lister) => measure(lister, workload, seconds));
     rows.push(
@@ -161,6 +165,11 @@ try {
     );
   }
   printComparison(systems, rows);
+}
+
+try {
+  if (Object.keys(workloads).some(isSelected)) await compareWithEtcd().then(cleanUpAll);
+  if (isSelected('deleted')) await measureRangesBesideDeletedKeys(seconds / 3, Number(values.rounds));
 } finally {
   await cleanUpAll();
 }

@@ -18,6 +18,16 @@ interface UncheckedBatch {
   _write(options: { readonly sync: boolean }): Promise<void>;
 }
 
+/** Follows the changes that a batch makes to its database. */
+export interface BatchListener {
+  onOperationAdded(operation: StoreOperation): void;
+  /** The operations are applied, and the batch is empty. */
+  onBatchWritten(): void;
+  /** The batch keeps its operations, and may be written again. */
+  onBatchFailed(): void;
+  onBatchCleared(): void;
+}
+
 /** A reusable key buffer for each common length. */
 const keyBuffers = Array.from({ length: 128 }, (_, length) => Buffer.allocUnsafe(length));
 
@@ -26,15 +36,18 @@ export class Batch {
   bytes = 0;
   private readonly database: Database;
   private readonly uncheckedBatch: UncheckedBatch;
+  private readonly listener: BatchListener | undefined;
 
-  constructor(database: Database) {
+  constructor(database: Database, listener?: BatchListener) {
     this.database = database;
+    this.listener = listener;
     this.uncheckedBatch = database.batch() as unknown as UncheckedBatch;
   }
 
   /** Must not be called during a write. */
   add(operation: StoreOperation): void {
     const key = toReusedKeyBuffer(operation.key);
+    this.listener?.onOperationAdded(operation);
     this.bytes += key.length;
     switch (operation.type) {
       case 'put':
@@ -54,7 +67,13 @@ export class Batch {
    * progress. After a failure the batch is unchanged.
    */
   async write(): Promise<void> {
-    if (this.bytes > 0) await this.chainedBatch._write({ sync: true });
+    try {
+      if (this.bytes > 0) await this.chainedBatch._write({ sync: true });
+    } catch (error) {
+      this.listener?.onBatchFailed();
+      throw error;
+    }
+    this.listener?.onBatchWritten();
     if (this.database.status === 'open') this.clear();
   }
 
@@ -62,6 +81,7 @@ export class Batch {
   clear(): void {
     this.chainedBatch._clear();
     this.bytes = 0;
+    this.listener?.onBatchCleared();
   }
 
   private get chainedBatch(): UncheckedBatch {

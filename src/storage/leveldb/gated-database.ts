@@ -7,7 +7,9 @@ import type { StoreRange, StoreRecord } from '../../kv/store.js';
 import type { DescriptorReserve } from '../disk/descriptors.js';
 import { toReusedKeyBuffer, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
+import type { KnownSpans } from './known-spans.js';
 import { readPage } from './pages.js';
+import { RangeReader, type RangeSource } from './range-reader.js';
 import { readThreads } from './read-threads.js';
 import { getProcessDiskReadCount, SlowReadDetector } from './slow-reads.js';
 import { SnapshotGate, SnapshotOverlapChecker } from './snapshot-gate.js';
@@ -15,6 +17,7 @@ import { openStandby, removeStandby } from './standby.js';
 
 export class GatedDatabase {
   private readonly database: Database;
+  private readonly rangeReader: RangeReader | undefined;
   private readonly snapshotGate = new SnapshotGate();
   private readonly overlapChecker = new SnapshotOverlapChecker();
   private readonly slowReads = new SlowReadDetector({
@@ -24,8 +27,16 @@ export class GatedDatabase {
   /** Set while the database is being reopened. */
   private standbyDatabase: Database | undefined;
 
-  constructor(database: Database) {
+  /** With `knownSpans`, range reads avoid deleted keys. Every batch of the database must then report to them. */
+  constructor(database: Database, knownSpans?: KnownSpans) {
     this.database = database;
+    const source: RangeSource = {
+      readPage: (range) => readPage(database, range),
+      getMany: (keys) => readMany(database, keys),
+      nowMs: () => performance.now(),
+      workTimeMs: otherThreadsCpuTimeMs,
+    };
+    this.rangeReader = knownSpans === undefined ? undefined : new RangeReader(source, knownSpans);
   }
 
   /** Whether `getSync` has recently waited for the disk. */
@@ -41,13 +52,12 @@ export class GatedDatabase {
   }
 
   range(range: StoreRange): Promise<StoreRecord[]> {
-    return this.withSnapshot(() => readPage(this.database, range));
+    return this.withSnapshot(() => this.rangeReader?.read(range) ?? readPage(this.database, range));
   }
 
   async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
     if (keys.length === 0) return [];
-    const buffers = keys.map((key) => Buffer.from(key, 'latin1'));
-    return await this.withSnapshot(() => readThreads.run(() => this.database.getMany(buffers)));
+    return await this.withSnapshot(() => readMany(this.database, keys));
   }
 
   /** Writes the batch once no snapshot is open. New snapshots wait until it is durable. */
@@ -92,4 +102,16 @@ export class GatedDatabase {
       release();
     }
   }
+}
+
+function readMany(database: Database, keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {
+  const buffers = keys.map((key) => Buffer.from(key, 'latin1'));
+  return readThreads.run(() => database.getMany(buffers));
+}
+
+/** The CPU time of the process without that of this thread. Node 20 cannot tell them apart, and gets the total. */
+function otherThreadsCpuTimeMs(): number {
+  const all = process.cpuUsage();
+  const own = (process as { threadCpuUsage?(): NodeJS.CpuUsage }).threadCpuUsage?.() ?? { user: 0, system: 0 };
+  return (all.user + all.system - own.user - own.system) / 1_000;
 }

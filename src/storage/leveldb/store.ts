@@ -32,7 +32,9 @@ import { openDatabase, type Database } from './database.js';
 import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryHighWaterMark } from './history-frontier.js';
+import { KnownSpans } from './known-spans.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
+import { totalBytes } from './range-reader.js';
 import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
@@ -196,8 +198,10 @@ export class LevelStore implements ClosableStore {
     this.needsRebuild = databases.needsRebuild;
     this.highWaterMark = databases.highWaterMark;
     const { main, history } = databases;
-    this.snapshotSafeDatabases = { main: new GatedDatabase(main), history: new GatedDatabase(history) };
-    this.batches = createBatches(databases);
+    // Known spans are read by point reads, which cannot be trusted in a store that needs a rebuild.
+    const knownSpans = this.needsRebuild ? undefined : new KnownSpans();
+    this.snapshotSafeDatabases = { main: new GatedDatabase(main, knownSpans), history: new GatedDatabase(history) };
+    this.batches = createBatches(databases, knownSpans);
     this.descriptors = descriptors;
     this.reclaimer = new SpaceReclaimer(main, history, this.compactionGate);
     this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
@@ -453,12 +457,8 @@ function isCompactionOutOfDescriptors(error: unknown): error is Error {
   return error instanceof Error && isOutOfDescriptors(error) && !/\d\.log: [^/]*$/.test(error.message);
 }
 
-function createBatches({ main, history }: PerDatabase<Database>): Batches {
-  return { main: new Batch(main), history: new Batch(history), historyDeletions: new Batch(history) };
-}
-
-function totalBytes(records: readonly StoreRecord[]): number {
-  return records.reduce((bytes, { key, value }) => bytes + key.length + value.length, 0);
+function createBatches({ main, history }: PerDatabase<Database>, knownSpans: KnownSpans | undefined): Batches {
+  return { main: new Batch(main, knownSpans), history: new Batch(history), historyDeletions: new Batch(history) };
 }
 
 function maxKey(a: ByteString, b: ByteString): ByteString {
