@@ -21,9 +21,11 @@ import {
   type Version,
 } from './records/schema.js';
 import { CountCache } from './counts/count-cache.js';
+import { DeletedSpans } from './deleted-spans.js';
 import { KeyCache } from './key-cache.js';
 import { PointReader, type Lookup } from './point-reader.js';
 import { PrefixCache } from './prefix-cache.js';
+import { RangeCache, type LiveRecord } from './range-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
 import { decodeVersion, toKeyRecord, verifyAgainstLatestMeta } from './records/version-record.js';
@@ -57,6 +59,8 @@ export interface MergeResult {
  */
 export class Memtables {
   readonly countCache: CountCache;
+  readonly rangeCache: RangeCache;
+  readonly deletedSpans = new DeletedSpans();
   /** Every synchronous read of the store goes through it. */
   readonly reader: PointReader;
   private readonly spareBlocks: Buffer[] = [];
@@ -84,6 +88,10 @@ export class Memtables {
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.reader = new PointReader(store);
     this.keyCache = new KeyCache(cacheBytesMax);
+    this.rangeCache = new RangeCache(this.keyCache, (key) => {
+      const head = this.latestMetaInMemory(key) ?? this.reader.withoutBlocking(() => this.latestMetaInStore(key));
+      return head === 'slow' ? undefined : head;
+    });
     this.prefixCache = new PrefixCache(cacheBytesMax);
     this.countCache = new CountCache(cacheBytesMax);
     this.absentKeyLimit = cacheBytesMax === 0 ? 0 : absentKeysMax;
@@ -114,6 +122,7 @@ export class Memtables {
     this.keyCache.set(version.key, version);
     this.prefixCache.onWrite(version.key, !version.deleted);
     this.countCache.onWrite(version);
+    this.deletedSpans.onWrite(version);
   }
 
   /**
@@ -151,6 +160,7 @@ export class Memtables {
     this.frozenMemtable = this.activeMemtable;
     this.activeMemtable = new Memtable(this.spareBlocks);
     this.memtables.unshift(this.activeMemtable);
+    this.deletedSpans.dropUnused();
     return this.frozenMemtable;
   }
 
@@ -280,7 +290,7 @@ export class Memtables {
     span: KeySpan,
     limit: number,
     reverse: boolean,
-    live: readonly StoreRecord[],
+    live: readonly LiveRecord[],
     tombstones: readonly StoreRecord[],
   ): MergeResult {
     const memory = this.keysInMemory(span, limit, reverse);
@@ -307,7 +317,7 @@ export class Memtables {
   private mergeCoveredSpan(
     covered: KeySpan,
     memory: readonly ByteString[],
-    live: readonly StoreRecord[],
+    live: readonly LiveRecord[],
     tombstones: readonly StoreRecord[],
   ): KeyWithLatestMeta[] {
     const candidates: KeyWithLatestMeta[] = [];
@@ -326,11 +336,12 @@ export class Memtables {
       if (key === liveKeyOnly) atLive++;
       if (key === tombstoneKeyOnly) atTombstone++;
       if (key < covered.start) continue;
-      const version = this.versionInMemory(key);
+      const version = key === memoryKey ? this.versionInMemory(key) : undefined;
       if (version !== undefined) {
         candidates.push({ key, latestMeta: version, version });
       } else if (key === liveKeyOnly && liveRecord !== undefined) {
-        candidates.push({ key, latestMeta: decodeLive(liveRecord.value, liveRecord.key), version: undefined });
+        const latestMeta = liveRecord.head ?? decodeLive(liveRecord.value, liveRecord.key);
+        candidates.push({ key, latestMeta, version: undefined });
       } else if (tombstone !== undefined) {
         candidates.push({ key, latestMeta: decodeTombstone(tombstone.value, tombstone.key), version: undefined });
       }

@@ -18,7 +18,11 @@ describe('pages', () => {
     bench.write();
     const fetchRange = vi.spyOn(bench.store, 'fetchRange');
     const fetchMany = vi.spyOn(bench.store, 'fetchMany');
-    const valuesRead = (): number => fetchMany.mock.calls.splice(0).flatMap(([keys]) => keys).length;
+    const getSync = vi.spyOn(bench.store, 'getSync');
+    const valuesRead = (): number =>
+      [...fetchMany.mock.calls.splice(0).flatMap(([keys]) => keys), ...getSync.mock.calls.splice(0).flat()].filter(
+        (key) => key.startsWith('V/'),
+      ).length;
     // The etcd API requests one more record than its caller.
     expect(bench.range({ limit: 501 }).more).toBe(true);
     expect([fetchRange.mock.calls.length, valuesRead()]).toEqual([1, 502]);

@@ -53,6 +53,7 @@ import { replicaOrderMutants } from './replica-order.js';
 import { replicationMutants } from './replication.js';
 import { restoreMutants } from './restores.js';
 import { countMutants } from './counts.js';
+import { rangeMutants } from './ranges.js';
 import { scanMutants } from './scans.js';
 import { scheduleMutants } from './schedules.js';
 import { scrubMutants } from './scrubs.js';
@@ -98,6 +99,7 @@ export const mutants: readonly Mutant[] = [
   ...transferWindowMutants,
   ...levelSnapshotMutants,
   ...scanMutants,
+  ...rangeMutants,
   ...countMutants,
   ...formatLevelMutants,
   ...peerAuthenticationMutants,

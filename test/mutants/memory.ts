@@ -14,8 +14,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'ring.records[at + hasValueFlagOffset] = value === undefined ? 0 : 1;',
-        replace: 'if (value !== undefined) ring.records[at + hasValueFlagOffset] = 1;',
+        find: 'ring.records[at + valueStateOffset] = value === undefined ? noValue : hasValue;',
+        replace: 'if (value !== undefined) ring.records[at + valueStateOffset] = hasValue;',
       },
     ],
   },
@@ -27,7 +27,13 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C3',
     name: 'a cache miss reads the store although a memtable has the key',
-    edits: [{ file: layers, find: 'this.latestMetaInMemory(key) ?? ', replace: '' }],
+    edits: [
+      {
+        file: layers,
+        find: 'this.latestMetaInMemory(key) ?? this.latestMetaInStore(key)',
+        replace: 'this.latestMetaInStore(key)',
+      },
+    ],
   },
   {
     id: 'C4',

@@ -4,10 +4,9 @@
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
-import { toKeyOnlyRecord } from './reads.js';
-import { toKeyRecord } from '../records/version-record.js';
+import { toRecord } from './reads.js';
 import { scan, type Throttle, type ScanPlan, type ScanSource, type RecordVisitor } from './scan.js';
-import type { LatestKeyMeta, Version } from '../records/schema.js';
+import type { LatestKeyMeta } from '../records/schema.js';
 
 export interface RangeQuery {
   readonly start: ByteString;
@@ -85,15 +84,15 @@ class RangePageBuilder {
       reverse,
       revision: this.revision,
       requiredData: keysOnly ? 'heads' : 'values',
+      sliceKeysMax,
       // One extra key shows whether there are more.
-      sliceKeysMax: Math.min(this.recordsMax + 1, sliceKeysMax),
       visitsExpected: this.recordsMax + 1,
       batchBytesMax: pageBytesMax,
       throttle,
     };
   }
 
-  readonly visit: RecordVisitor = (key: ByteString, head: LatestKeyMeta, version: Version | undefined): boolean => {
+  readonly visit: RecordVisitor = (key: ByteString, head: LatestKeyMeta, value: Uint8Array | undefined): boolean => {
     const { keysOnly, pageBytesMax } = this.query;
     const recordBytes = key.length + (keysOnly ? 0 : head.valueBytes);
     const fits = this.records.length < this.recordsMax && this.bytes + recordBytes <= pageBytesMax;
@@ -103,7 +102,7 @@ class RangePageBuilder {
       return false;
     }
     this.bytes += recordBytes;
-    this.records.push(keysOnly || version === undefined ? toKeyOnlyRecord(key, head) : toKeyRecord(version));
+    this.records.push(toRecord(key, head, keysOnly ? undefined : value));
     return true;
   };
 

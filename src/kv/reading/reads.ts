@@ -71,11 +71,11 @@ function lookUpWithinBudget(
   return 'heavy';
 }
 
-/** A record without its value. */
-export function toKeyOnlyRecord(key: ByteString, head: LatestKeyMeta): KeyRecord {
+/** The record of a head. Without `value`, its value is empty. */
+export function toRecord(key: ByteString, head: LatestKeyMeta, value: Uint8Array = emptyBytes): KeyRecord {
   return {
     key,
-    value: emptyBytes,
+    value,
     createRevision: head.createRevision,
     modRevision: head.modRevision,
     version: head.version,

@@ -8,8 +8,10 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { LiveRecord } from '../range-cache.js';
 import type { KeySpan, Revision } from '../commands.js';
 import type { KeyWithLatestMeta, Memtables } from '../memtables.js';
+import { catchKvorumError } from '../records/failure.js';
 import type { SkipLink } from '../records/skip-list.js';
 import { liveRange, tombstoneRange, versionKey, type LatestKeyMeta, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
@@ -31,7 +33,10 @@ export interface ScanPlan {
   readonly requiredData: 'nothing' | 'heads' | 'values';
   /** Keys to examine per slice; 1 or more. */
   readonly sliceKeysMax: number;
-  /** The number of records after which `visit` ends the scan, if known. Few values are read beyond them. */
+  /**
+   * The number of records after which `visit` ends the scan, if known. The first slice has that many keys, and few
+   * values are read beyond them.
+   */
   readonly visitsExpected?: number;
   /** Key and value bytes to read per slice. A single larger version is allowed. */
   readonly batchBytesMax: number;
@@ -51,10 +56,10 @@ export interface ScanSource {
 }
 
 /**
- * Called for each record in order. `version` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
- * metadata, is meaningless if `requiredData` is `'emptySpan'`. Returning `false` ends the scan.
+ * Called for each record in order. `value` is set if `ScanPlan.requiredData` is `'values'`. `head`, the key's
+ * metadata, is meaningless if `requiredData` is `'nothing'`. Returning `false` ends the scan.
  */
-export type RecordVisitor = (key: ByteString, head: LatestKeyMeta, version: Version | undefined) => boolean;
+export type RecordVisitor = (key: ByteString, head: LatestKeyMeta, value: Uint8Array | undefined) => boolean;
 
 /** The progress of resolving one key to its version at the plan's revision. */
 interface KeyResolution {
@@ -68,6 +73,8 @@ interface KeyResolution {
   nextSubRevision: number;
   nextValueBytes: number;
   version: Version | undefined;
+  /** The value of `latestMeta`, if it came from the cache instead of `version`. */
+  cachedValue: Uint8Array | undefined;
   /** The key did not exist at the revision. */
   isAbsent: boolean;
 }
@@ -81,6 +88,15 @@ const batchKeysMin = 16;
  */
 const syncKeysMax = 8;
 const syncReadsMax = 64;
+/**
+ * A batch of `syncValuesMin` or more small values is read synchronously, `syncValuesMax` at a time, unless the store
+ * is slow. A fetch costs the event loop more per value than the read itself.
+ */
+const syncValuesMin = 32;
+const syncValuesMax = 128;
+const syncValueBytesMax = 4_096;
+/** A slice that did not suffice had deleted or newer keys. More may follow, so the next is this much larger. */
+const sliceGrowthFactor = 8;
 /** Up to this many value bytes are read without pacing. */
 const unthrottledBytesMax = 65_536;
 
@@ -97,10 +113,13 @@ class Scan {
   private readonly plan: ScanPlan;
   private readonly visit: RecordVisitor;
   private readonly done: DoneCallback;
+  private readonly isOneKeyRead: boolean;
   /** The part of the span that remains to be fetched. */
   private remainingSpan: KeySpan;
   private candidates: readonly KeyWithLatestMeta[] = [];
   private position = 0;
+  /** The most keys of the next slice. */
+  private sliceKeys: number;
   private visitCount = 0;
   private isFinished = false;
 
@@ -109,7 +128,13 @@ class Scan {
     this.plan = plan;
     this.visit = visit;
     this.done = done;
-    this.remainingSpan = plan.span;
+    this.isOneKeyRead = isOneKey(plan.span);
+    const { span, reverse, revision } = plan;
+    const maySkip = !reverse && !this.isOneKeyRead;
+    this.remainingSpan = maySkip
+      ? { start: source.memtables.deletedSpans.skip(span.start, revision), end: span.end }
+      : span;
+    this.sliceKeys = Math.min(plan.visitsExpected ?? Infinity, plan.sliceKeysMax);
   }
 
   beginScan(): void {
@@ -119,7 +144,7 @@ class Scan {
       this.source.store.fetchMany([], (error) => this.finish(error ?? rejection));
       return;
     }
-    if (isOneKey(this.remainingSpan)) this.pause(() => this.readSingleKey());
+    if (this.isOneKeyRead) this.pause(() => this.readSingleKey());
     else this.fetchSlice();
   }
 
@@ -145,7 +170,7 @@ class Scan {
 
   private fetchSlice(): void {
     const { store, memtables } = this.source;
-    const { sliceKeysMax, reverse, revision } = this.plan;
+    const { reverse, revision } = this.plan;
     const { start, end } = this.remainingSpan;
     const hold = memtables.acquirePin();
     // A key that existed at the scan's revision may have been deleted since, so that the store has only its
@@ -154,7 +179,7 @@ class Scan {
     // needed. Skip them, because they are numerous where keys churn, as under a lock.
     const isWritten = revision + 1 < (memtables.oldestUnflushedRevision ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
-    const merged = (error: Error | undefined, live: readonly StoreRecord[], deleted: readonly StoreRecord[]): void => {
+    const merged = (error: Error | undefined, live: readonly LiveRecord[], deleted: readonly StoreRecord[]): void => {
       this.catchStoreErrors(() => {
         if (error === undefined) this.merge(live, deleted);
       });
@@ -163,23 +188,35 @@ class Scan {
       if (error !== undefined) this.finish(error);
       else this.resume(() => this.resolveBatch());
     };
-    store.fetchRange(liveRange(start, end, sliceKeysMax, reverse), (error, live) => {
+    this.fetchLiveRecords((error, live) => {
       if (error !== undefined || !tombstonesToo) return merged(error, live, []);
-      const range = tombstoneRange(start, end, sliceKeysMax, reverse);
+      const range = tombstoneRange(start, end, this.sliceKeys, reverse);
       store.fetchRange(range, (failure, deleted) => merged(failure, live, deleted));
     });
   }
 
-  private merge(live: readonly StoreRecord[], tombstones: readonly StoreRecord[]): void {
-    const { sliceKeysMax, reverse } = this.plan;
-    const { remainingSpan } = this;
-    const { coveredSpan, candidates } = this.source.memtables.merge(
-      remainingSpan,
-      sliceKeysMax,
-      reverse,
-      live,
-      tombstones,
-    );
+  /** A head from the cache may be newer than the fetch. The memtables then have the key, and override it. */
+  private fetchLiveRecords(done: (error: Error | undefined, live: readonly LiveRecord[]) => void): void {
+    const { store, memtables } = this.source;
+    const range = liveRange(this.remainingSpan.start, this.remainingSpan.end, this.sliceKeys, this.plan.reverse);
+    const fetchRecords = (): void => store.fetchRange(range, done);
+    if (!memtables.rangeCache.shouldFetchKeysOnly(this.sliceKeys)) return fetchRecords();
+    store.fetchRange({ ...range, keysOnly: true }, (error, keys) => {
+      let live: LiveRecord[] | undefined;
+      const failure = error ?? catchKvorumError(() => (live = memtables.rangeCache.addHeads(keys)));
+      if (failure === undefined && live === undefined) fetchRecords();
+      else done(failure, live ?? []);
+    });
+  }
+
+  private merge(live: readonly LiveRecord[], tombstones: readonly StoreRecord[]): void {
+    const { sliceKeysMax, reverse, requiredData } = this.plan;
+    const { remainingSpan, sliceKeys } = this;
+    const { memtables } = this.source;
+    this.sliceKeys = Math.min(sliceGrowthFactor * sliceKeys, sliceKeysMax);
+    const { coveredSpan, candidates } = memtables.merge(remainingSpan, sliceKeys, reverse, live, tombstones);
+    if (live[0]?.head === undefined) memtables.rangeCache.onSliceFetched(candidates, requiredData === 'values');
+    if (!reverse) memtables.deletedSpans.onSliceMerged(remainingSpan.start, candidates, this.source.newestRevision());
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
     if (reverse) this.remainingSpan = { start: remainingSpan.start, end: coveredSpan.start };
@@ -207,6 +244,7 @@ class Scan {
       nextSubRevision: 0,
       nextValueBytes: 0,
       version: undefined,
+      cachedValue: undefined,
       isAbsent: false,
     };
     if (latestMeta.modRevision > this.plan.revision) {
@@ -300,7 +338,7 @@ class Scan {
     const isCurrent = !step.latestMeta.deleted && version.modRevision === step.latestMeta.modRevision;
     this.visitResolved(step, isCurrent ? verifyAgainstLatestMeta(step.latestMeta, version) : version);
     // Range reads do not fill the cache, because one large scan would evict the working set.
-    if (isCurrent && isOneKey(this.plan.span)) this.source.memtables.cacheFetched(version);
+    if (isCurrent && this.isOneKeyRead) this.source.memtables.cacheFetched(version);
   }
 
   /** Reads the versions that the visitor needs, one bounded chunk at a time, and delivers them. */
@@ -316,10 +354,32 @@ class Scan {
       wanted.push(step);
     }
     if (wanted.length === 0) return this.deliver(batch, from, to);
+    if (wanted.length >= syncValuesMin && wanted.every(({ nextValueBytes }) => nextValueBytes <= syncValueBytesMax))
+      return this.readSmallValues(wanted, () => this.deliver(batch, from, to));
     const read = (): void => this.fetchVersions(wanted, () => this.deliver(batch, from, to));
     const nextValueBytes = bytesToRead(wanted);
     if (nextValueBytes > unthrottledBytesMax) this.pause(read, nextValueBytes);
     else read();
+  }
+
+  private readSmallValues(steps: readonly KeyResolution[], proceed: () => void): void {
+    const { memtables } = this.source;
+    this.pause(() => {
+      let reads = 0;
+      for (let at = 0; at < steps.length; at++) {
+        const step = steps[at] as KeyResolution;
+        const { key, latestMeta, nextRevision, nextSubRevision } = step;
+        const isLatest = nextRevision === latestMeta.modRevision;
+        step.cachedValue = isLatest ? memtables.rangeCache.peekValue(key, latestMeta) : undefined;
+        if (step.cachedValue !== undefined) continue;
+        if (memtables.reader.areVersionReadsSlow) return this.fetchVersions(steps.slice(at), proceed);
+        if (reads++ === syncValuesMax) return this.readSmallValues(steps.slice(at), proceed);
+        const version = memtables.readVersion(key, nextRevision, nextSubRevision);
+        this.onVersionRead(step, version);
+        if (isLatest) memtables.rangeCache.offerValue(version);
+      }
+      proceed();
+    }, bytesToRead(steps));
   }
 
   private mustRead({ nextRevision, nextValueBytes, isAbsent }: KeyResolution): boolean {
@@ -332,11 +392,12 @@ class Scan {
     for (let at = from; at < to; at++) {
       const step = batch[at] as KeyResolution;
       if (step.isAbsent) continue;
-      const { version } = step;
+      const { version, cachedValue } = step;
       // Do not retain delivered versions.
-      step.version = undefined;
+      step.version = step.cachedValue = undefined;
       this.visitCount++;
-      if (!this.visit(step.key, version ?? step.latestMeta, version)) return this.finish(undefined);
+      if (!this.visit(step.key, version ?? step.latestMeta, version?.value ?? cachedValue))
+        return this.finish(undefined);
     }
     if (to < batch.length) return this.readAndDeliverFrom(batch, to);
     const isDone = this.position >= this.candidates.length;

@@ -1,4 +1,4 @@
-// The fast encoders of watch responses against the general protobuf encoder.
+// The fast encoders of watch responses and of key-values against the general protobuf encoder.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -77,4 +77,23 @@ test('the fast encoder of a watch response gives the bytes of the general encode
     { numRuns: iterations(10_000, 500) },
   );
   expect(encodedCount).toBeGreaterThan(100);
+});
+
+test('a list of key-values gives the bytes of the general encoder, which encodes a list of one', () => {
+  const anyKeyValue = fc.oneof(
+    { weight: 20, arbitrary: keyValue },
+    { weight: 1, arbitrary: fc.constant({ lease: -1 }) },
+  );
+  const prefix = Buffer.from('prefix');
+  fc.assert(
+    fc.property(fc.array(anyKeyValue, { maxLength: 7 }), number, fc.boolean(), (kvs, count, more) => {
+      const header = { revision: count };
+      const parts = [{ header }, ...kvs.map((each) => ({ kvs: [each] })), { more, count }];
+      const expected = Buffer.concat([prefix, ...parts.map((part) => encodeMessage('RangeResponse', part))]);
+      expect(toHex(encodeMessage('RangeResponse', { header, kvs, more, count }, prefix))).toBe(toHex(expected));
+      const deletions = kvs.map((each) => encodeMessage('DeleteRangeResponse', { prev_kvs: [each] }));
+      expect(toHex(encodeMessage('DeleteRangeResponse', { prev_kvs: kvs }))).toBe(toHex(Buffer.concat(deletions)));
+    }),
+    { numRuns: iterations(5_000, 150) },
+  );
 });

@@ -5,6 +5,7 @@ import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { assertNever } from '../../../base/assert.js';
 import { fromByteString, toByteString } from '../../../base/bytes.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
+import { encodeKeyValues, isStorable } from './key-values.js';
 import {
   decodeLimits,
   isOmitted,
@@ -23,6 +24,10 @@ import {
 const retainedBytesMax = 1_048_576;
 const int64Max = 2n ** 63n - 1n;
 const uint64Max = 2n ** 64n - 1n;
+/** For fewer key-values, the fast path saves less than it costs to encode the other fields separately. */
+const fastKeyValuesMin = 4;
+const rangeKeyValuesField = 2;
+const emptyBytes = new Uint8Array(0);
 let sharedWriter: BinaryWriter | undefined;
 
 /** Encodes a message after `prefix`, which lets the caller add framing without another copy. */
@@ -31,6 +36,14 @@ export function encodeMessage<Name extends MessageName>(
   message: MessageInit<Name>,
   prefix?: Uint8Array,
 ): Uint8Array {
+  if (name === 'RangeResponse') {
+    const { header, kvs = [], more, count } = message as MessageInit<'RangeResponse'>;
+    if (suitsFastPath(kvs)) {
+      // The shared writer would copy the values twice.
+      const before = encodeMessage('RangeResponse', { header }, prefix);
+      return encodeKeyValues(before, rangeKeyValuesField, kvs, encodeMessage('RangeResponse', { more, count }));
+    }
+  }
   const writer = sharedWriter ?? new BinaryWriter();
   sharedWriter = undefined;
   if (prefix !== undefined) writer.raw(prefix);
@@ -40,13 +53,24 @@ export function encodeMessage<Name extends MessageName>(
   return bytes;
 }
 
+function suitsFastPath(keyValues: readonly MessageInit<'KeyValue'>[]): boolean {
+  return keyValues.length >= fastKeyValuesMin && keyValues.every(isStorable);
+}
+
 function writeFields(writer: BinaryWriter, schema: Schema, message: Readonly<AnyMessage>): void {
   for (const field of schema.fields) {
     const value = message[field.name];
     if (isOmitted(field, value)) continue;
-    if (!field.isRepeated) writeField(writer, field, value);
-    else for (const item of value as readonly unknown[]) writeField(writer, field, item);
+    if (field.isRepeated) writeRepeatedField(writer, field, value as readonly unknown[]);
+    else writeField(writer, field, value);
   }
+}
+
+function writeRepeatedField(writer: BinaryWriter, field: Field, items: readonly unknown[]): void {
+  const keyValues = items as readonly MessageInit<'KeyValue'>[];
+  if (field.type.kind === 'message' && field.type.name === 'KeyValue' && suitsFastPath(keyValues))
+    writer.raw(encodeKeyValues(emptyBytes, field.number, keyValues, emptyBytes));
+  else for (const item of items) writeField(writer, field, item);
 }
 
 function writeField(writer: BinaryWriter, { number, type }: Field, value: unknown): unknown {

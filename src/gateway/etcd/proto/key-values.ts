@@ -34,6 +34,29 @@ export function encodeEvents(events: readonly Event[]): Buffer {
   return target;
 }
 
+/** Whether the fast path can encode the key-value. That holds for every stored record. */
+export function isStorable({ create_revision = 0, mod_revision = 0, version = 0, lease = 0 }: KeyValue): boolean {
+  const isInRange = (number: number): boolean => number >= 0 && number <= Number.MAX_SAFE_INTEGER;
+  return isInRange(create_revision) && isInRange(mod_revision) && isInRange(version) && isInRange(lease);
+}
+
+/** Encodes a repeated field with a number below 16, between the encodings of the fields before and after it. */
+export function encodeKeyValues(
+  before: Uint8Array,
+  fieldNumber: number,
+  keyValues: readonly KeyValue[],
+  after: Uint8Array,
+): Buffer {
+  let length = before.length + after.length;
+  for (const keyValue of keyValues) length += nestedBytes(keyValueBytes(keyValue));
+  const target = allocatePooled(length);
+  target.set(before);
+  let at = before.length;
+  for (const keyValue of keyValues) at = writeKeyValueField(target, at, lengthTag(fieldNumber), keyValue);
+  target.set(after, at);
+  return target;
+}
+
 function eventTypeNumber({ type = 0 }: Event): number {
   return typeof type === 'number' ? type : Number(type === 'DELETE');
 }

@@ -1,0 +1,66 @@
+// Mutants of the caches that range reads use.
+
+import type { KillingTest, Mutant } from './mutant.js';
+
+const knownSpans = 'storage/leveldb/known-spans.ts';
+const deletedSpans = 'kv/deleted-spans.ts';
+const keyCache = 'kv/key-cache.ts';
+const inStorage = (name: string): KillingTest => ({ file: 'test/storage/leveldb-range-reader.test.ts', name });
+const inStateMachine = (name: string): KillingTest => ({ file: 'test/kv/large-ranges.test.ts', name });
+
+export const rangeMutants: readonly Mutant[] = [
+  {
+    id: 'RANGE1',
+    name: 'a span that was read while a batch was built outlives that batch',
+    test: inStorage('while a batch is built does not outlive the batch'),
+    edits: [{ file: knownSpans, find: "this.isBatchOpen ? 'unknown' : undefined", replace: 'undefined' }],
+  },
+  {
+    id: 'RANGE2',
+    name: 'known spans outlive a failed batch',
+    test: inStorage('no span outlives a failed batch'),
+    edits: [{ file: knownSpans, find: '    this.clear();\n', replace: '' }],
+  },
+  {
+    id: 'RANGE3',
+    name: 'batches do not report to the known spans',
+    test: inStorage('a known span follows the batches'),
+    edits: [{ file: 'storage/leveldb/store.ts', find: 'new Batch(main, knownSpans)', replace: 'new Batch(main)' }],
+  },
+  {
+    id: 'RANGE4',
+    name: 'a scan skips a key that was put among deleted ones',
+    test: inStateMachine('are fetched only once at the head of a queue'),
+    edits: [{ file: deletedSpans, find: 'span.end = key;', replace: 'span.wasUsed = true;' }],
+  },
+  {
+    id: 'RANGE5',
+    name: 'a scan skips keys that were deleted after its revision',
+    test: inStateMachine('are fetched only once at the head of a queue'),
+    edits: [{ file: deletedSpans, find: ' || revision < span.sinceRevision', replace: '' }],
+  },
+  {
+    id: 'RANGE6',
+    name: 'a range takes the cached value of another version',
+    test: inStateMachine('does not take or cache the value of another version'),
+    edits: [
+      {
+        file: keyCache,
+        find: ' && isSamePositionAt(this.ring.records, at + keyOffset + key.length, head)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'RANGE7',
+    name: 'a range evicts keys from the cache',
+    test: inStateMachine('evicts nothing from the cache'),
+    edits: [
+      {
+        file: keyCache,
+        find: '!this.isFull && this.writeOffset + length <= fraction * this.records.length',
+        replace: 'true',
+      },
+    ],
+  },
+];
