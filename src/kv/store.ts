@@ -33,6 +33,11 @@ export interface StoreRange {
   readonly bytesMax?: number;
   /** The caller ignores the values, so a store may return empty ones. */
   readonly keysOnly?: boolean;
+  /**
+   * The caller needs only the ASCII bytes of the keys, so a store may return keys decoded as UTF-8. Other bytes then
+   * become unspecified characters above U+007F. Only for a range within history.
+   */
+  readonly inexactKeys?: boolean;
 }
 
 export interface StoreRecord {

@@ -44,7 +44,10 @@ export class FakeStore implements OrderedStore {
     const selected = end < 0 ? inRange : inRange.slice(0, end);
     if (range.reverse) selected.reverse();
     for (const key of selected.slice(0, range.limit))
-      found.push({ key, value: range.keysOnly === true ? new Uint8Array(0) : this.read(key) });
+      found.push({
+        key: range.inexactKeys === true ? Buffer.from(key, 'latin1').toString() : key,
+        value: range.keysOnly === true ? new Uint8Array(0) : this.read(key),
+      });
     this.tasks.push(() => done(undefined, truncatePage(found, range.bytesMax)));
   }
 

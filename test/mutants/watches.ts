@@ -186,4 +186,24 @@ export const watchMutants: readonly Mutant[] = [
     },
     edits: [{ file: fromHistory, find: '[...page.versions, ...newest.versions]', replace: 'page.versions' }],
   },
+  {
+    id: 'W15',
+    name: 'a record of history is taken for the next of its revision although its key shows a gap',
+    test: { file: 'test/kv/history-page.test.ts', name: 'records keep their positions' },
+    edits: [
+      { file: 'kv/reading/history-page.ts', find: 'byte < 0x80 ? last === byte : last >= 0x80', replace: 'true' },
+    ],
+  },
+  {
+    id: 'W16',
+    name: 'a page of history ends at the first record whose position cannot be inferred',
+    test: { file: 'test/kv/history-page.test.ts', name: 'a page has the positions of its records' },
+    edits: [
+      {
+        file: 'kv/reading/history-page.ts',
+        find: 'versions.length === records.length ? versions : undefined',
+        replace: 'versions',
+      },
+    ],
+  },
 ];

@@ -77,6 +77,11 @@ describe('a table that cannot be opened', () => {
     }
   });
 
+  test('fails a page with inexact keys', async () => {
+    for (const cut of cuts)
+      await expect(keysIn({ ...cut, inexactKeys: true })).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' });
+  });
+
   test('fails a scan before its first page', async () => {
     await expect(readPages(database, all).next()).rejects.toMatchObject({ code: 'LEVEL_IO_ERROR' });
   });
@@ -90,6 +95,12 @@ test('reads an empty database, keys that are not ASCII, and a range of many page
   const scanned: string[] = [];
   for await (const page of readPages(database, all)) scanned.push(...page.map(({ key }) => key));
   expect(scanned).toEqual(keys);
+});
+
+test('inexact keys keep their ASCII bytes, and the bounds of their range stay exact', async () => {
+  await put(['V/\x80', 'V/\xc3\0', 'V/\xc3\xa9\0', 'V/\xf0\x9f\0\x7f', 'V/\xff']);
+  const keys = await keysIn({ start: 'V/\x81', end: 'V/\xfe', inexactKeys: true });
+  expect(keys.map((key) => key.replace(/[\u0080-\uffff]+/g, '?'))).toEqual(['V/?\0', 'V/?\0', 'V/?\0\x7f']);
 });
 
 test.each([

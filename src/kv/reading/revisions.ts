@@ -3,17 +3,11 @@
 // complete, or one from which compaction may have removed records.
 
 import type { KeyRecord, Revision } from '../commands.js';
-import { catchKvorumError } from '../records/failure.js';
-import {
-  historyPageRange,
-  parseHistoryKey,
-  subRevisionMax,
-  type HistoryPosition,
-  type Version,
-} from '../records/schema.js';
-import { decodeVersion, toKeyRecord } from '../records/version-record.js';
+import { subRevisionMax, type HistoryPosition, type Version } from '../records/schema.js';
+import { toKeyRecord } from '../records/version-record.js';
 import type { Memtables } from '../memtables.js';
 import { prefetchedValueBytesMax, type Lookup } from '../point-reader.js';
+import { readHistoryPage } from './history-page.js';
 import { findRevisionError } from './reads.js';
 import type { ScanSource } from './scan.js';
 
@@ -51,16 +45,9 @@ export function readSlice(
     store.fetchMany([], (error) => done(error, { versions, endPosition }));
     return;
   }
-  store.fetchRange(historyPageRange(position, inStore), (error, records) => {
-    let versions: Version[] = [];
-    const corruption = catchKvorumError(() => {
-      versions = records.map(({ key, value }) => {
-        const { revision, sub } = parseHistoryKey(key) ?? position;
-        return decodeVersion(value, undefined, revision, sub);
-      });
-    });
-    const endPosition = records.length === 0 ? endOfRevisionPosition(inStore) : lastPosition(versions, position);
-    done(error ?? corruption, { versions, endPosition });
+  readHistoryPage(store, position, inStore, (error, versions) => {
+    const endPosition = versions.length === 0 ? endOfRevisionPosition(inStore) : lastPosition(versions, position);
+    done(error, { versions, endPosition });
   });
 }
 

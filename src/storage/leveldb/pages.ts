@@ -30,6 +30,16 @@ const scanPageOptions = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as
 const emptyValue = new Uint8Array(0);
 const nonAsciiPattern = /[\u0080-\uffff]/;
 
+/** Takes the bounds of a range as buffers, and returns keys as the binding decodes them from UTF-8. */
+const inexactKeyEncoding = {
+  name: 'inexact',
+  format: 'utf8',
+  encode: (bound: Buffer): Buffer => bound,
+  decode: (key: string): string => key,
+} as const;
+
+type KeyEncoding = 'utf8' | 'buffer' | typeof inexactKeyEncoding;
+
 interface LevelIterator {
   nextv(size: number): Promise<[key: Buffer | string, value: Uint8Array | undefined][]>;
   close(): Promise<void>;
@@ -62,7 +72,7 @@ export async function readPage(database: Database, range: StoreRange): Promise<S
     const records = await iterate(database, range, 'utf8');
     if (!records.some(({ key }) => nonAsciiPattern.test(key))) return records;
   }
-  return await iterate(database, range, 'buffer');
+  return await iterate(database, range, range.inexactKeys === true ? inexactKeyEncoding : 'buffer');
 }
 
 /** Yields a whole range in pages. Each page is read as of its own time, and no snapshot stays open. */
@@ -79,16 +89,18 @@ export async function* readPages(
   }
 }
 
-async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8' | 'buffer'): Promise<StoreRecord[]> {
+async function iterate(database: Database, range: StoreRange, keyEncoding: KeyEncoding): Promise<StoreRecord[]> {
   const { limit, bytesMax = Infinity } = range;
   const signal = new IteratorSignal();
   const iterator = openIterator(database, range, keyEncoding, signal);
   const records: StoreRecord[] = [];
+  // Only pages of history have inexact keys, and they are usually full.
+  const firstSize = range.inexactKeys === true ? chunkRecordsMax : firstChunkRecords;
   let slots = 0;
   let lastChunkBytes = 0;
   try {
     for (let bytes = 0; records.length < limit && bytes < bytesMax; bytes += lastChunkBytes) {
-      const size = Math.min(limit - records.length, slots === 0 ? firstChunkRecords : chunkRecordsMax);
+      const size = Math.min(limit - records.length, slots === 0 ? firstSize : chunkRecordsMax);
       slots = Math.max(slots, size);
       const entries = await readThreads.run(() => iterator.nextv(size));
       // The native iterator has ended, so the binding has checked its status.
@@ -110,7 +122,7 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: 'utf8
 function openIterator(
   database: Database,
   { start, end, reverse, bytesMax = chunkBytesMax, keysOnly = false }: StoreRange,
-  keyEncoding: 'utf8' | 'buffer',
+  keyEncoding: KeyEncoding,
   signal: IteratorSignal,
 ): LevelIterator {
   const encode = (key: string): string | Buffer => (keyEncoding === 'utf8' ? key : Buffer.from(key, 'latin1'));
@@ -118,7 +130,7 @@ function openIterator(
     gte: encode(start),
     lt: encode(end),
     reverse,
-    keyEncoding,
+    keyEncoding: keyEncoding as 'buffer',
     values: !keysOnly,
     // The binding creates a value even if none is wanted, and an empty string is cheaper than an empty Buffer.
     valueEncoding: keysOnly ? 'utf8' : 'buffer',
