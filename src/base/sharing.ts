@@ -3,6 +3,34 @@
 /** A smaller encoding is copied for each reader, which costs less than sharing it. */
 export const sharedEncodingBytesMin = 8_192;
 
+/** Its constructor returns `target`, so a subclass adds its private fields to that object. */
+class FieldTarget {
+  constructor(target: object) {
+    return target;
+  }
+}
+
+/**
+ * Returns a cache that computes one value for each object, and keeps it as long as the object lives. The value is
+ * stored in a private field of the object. A `WeakMap` would keep it until a full garbage collection: V8's
+ * scavenger does not free a young key's value in the same pass, so chains of such values reach the old generation.
+ */
+export function createObjectCache<Key extends object, Value>(): (key: Key, compute: (key: Key) => Value) => Value {
+  class Entry extends FieldTarget {
+    readonly #value: Value;
+
+    constructor(key: Key, value: Value) {
+      super(key);
+      this.#value = value;
+    }
+
+    static getOrCompute(this: void, key: Key, compute: (key: Key) => Value): Value {
+      return (#value in key ? key : new Entry(key, compute(key))).#value;
+    }
+  }
+  return Entry.getOrCompute;
+}
+
 /** Remembers the most recently used values, up to a total size. Equal names must mean equal content. */
 export class LruValueCache<Value> {
   private readonly bytesMax: number;

@@ -7,6 +7,7 @@
 import type { Millis, TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { ScheduledCall } from '../base/scheduled-call.js';
+import { createObjectCache } from '../base/sharing.js';
 import { errorFromResponse, createRejectedStream, validateStreamRequest } from '../client/internal.js';
 import type { Revision } from '../kv/commands.js';
 import type { Principal } from '../server/api/caller.js';
@@ -33,13 +34,7 @@ const rateLimitWaitMsMax = 7_000;
 const rateLimitRetryMs = 100;
 
 /** Watches of the same keys get the same payload, which is decoded once for all of them. */
-const decodedPayloads = new WeakMap<Uint8Array, readonly WatchEvent[]>();
-
-function decodeEvents(payload: Uint8Array): readonly WatchEvent[] {
-  let events = decodedPayloads.get(payload);
-  if (events === undefined) decodedPayloads.set(payload, (events = decodeWatchFrames(payload)));
-  return events;
-}
+const decodeOnce = createObjectCache<Uint8Array, readonly WatchEvent[]>();
 
 class LocalWatch implements WatchHandle {
   /** Set once the watch has been opened on the node. */
@@ -117,7 +112,7 @@ class LocalWatch implements WatchHandle {
     }
     this.unconsumedBytes += frame.payload.length;
     try {
-      const events = decodeEvents(frame.payload);
+      const events = decodeOnce(frame.payload, decodeWatchFrames);
       this.listener.onEvents(events, frame.payload.length, hasMore);
       return events;
     } catch (cause) {

@@ -1,6 +1,7 @@
 // Encodes a streamed response whose last field is shared with other calls (see `ResponseStream.send`). Each
 // shared message is encoded once in each format, and the encoding lives as long as the message.
 
+import { createObjectCache } from '../../../base/sharing.js';
 import { encodeMessage } from './binary.js';
 import { toJson } from './json.js';
 import { encodeEvents } from './key-values.js';
@@ -14,8 +15,8 @@ interface JsonField {
   readonly text: Uint8Array;
 }
 
-const encodedMessages = new WeakMap<object, Uint8Array>();
-const jsonFields = new WeakMap<object, JsonField>();
+const encodeOnce = createObjectCache<object, Uint8Array>();
+const stringifyOnce = createObjectCache<object, JsonField>();
 const comma = Buffer.from(',');
 
 /** Returns parts that concatenate to the protobuf encoding, in which consecutive messages merge. */
@@ -26,11 +27,7 @@ export function encodeCached<Name extends MessageName>(
 ): Uint8Array[] {
   const fast = name === 'WatchResponse' ? tryEncodeWatchResponse(own, 0) : undefined;
   const parts = [fast ?? encodeMessage(name, own)];
-  for (const message of shared) {
-    let bytes = encodedMessages.get(message);
-    if (bytes === undefined) encodedMessages.set(message, (bytes = encodeShared(name, message)));
-    parts.push(bytes);
-  }
+  for (const message of shared) parts.push(encodeOnce(message, () => encodeShared(name, message)));
   return parts;
 }
 
@@ -47,7 +44,7 @@ export function stringifyCached<Name extends MessageName>(
   shared: readonly MessageInit<Name>[],
 ): Uint8Array[] {
   const text = JSON.stringify(toJson(name, own));
-  const fields = shared.map((message) => stringifyField(name, message));
+  const fields = shared.map((message) => stringifyOnce(message, () => stringifyField(name, message)));
   const [first] = fields;
   if (first === undefined) return [Buffer.from(text)];
   const [open, close] = first.isRepeated ? ['[', ']'] : ['', ''];
@@ -59,12 +56,8 @@ export function stringifyCached<Name extends MessageName>(
 }
 
 function stringifyField<Name extends MessageName>(name: Name, message: MessageInit<Name>): JsonField {
-  const known = jsonFields.get(message);
-  if (known !== undefined) return known;
   const [[fieldName, value] = ['', null]] = Object.entries(toJson(name, message));
   const isRepeated = Array.isArray(value);
   const text = Buffer.from(JSON.stringify(value));
-  const field = { name: fieldName, isRepeated, text: isRepeated ? text.subarray(1, -1) : text };
-  jsonFields.set(message, field);
-  return field;
+  return { name: fieldName, isRepeated, text: isRepeated ? text.subarray(1, -1) : text };
 }

@@ -1,6 +1,7 @@
 // Converts the changes of a watch to etcd's events, once for all watches that receive them, and cuts large
 // responses into fragments.
 
+import { createObjectCache } from '../../../base/sharing.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { WatchedChange } from '../../../wire/clients/watches.js';
 import type { WatchEvent } from '../../backend.js';
@@ -23,12 +24,14 @@ export interface EventGroup {
   refCount: number;
 }
 
-const groupsByFrames = new WeakMap<readonly WatchEvent[], readonly EventGroup[]>();
+const groupOnce = createObjectCache<readonly WatchEvent[], readonly EventGroup[]>();
 
 /** The changes among the frames: a run that ends with a revision, a run that does not, or both. */
 export function groupEvents(frames: readonly WatchEvent[]): readonly EventGroup[] {
-  const known = groupsByFrames.get(frames);
-  if (known !== undefined) return known;
+  return groupOnce(frames, buildGroups);
+}
+
+function buildGroups(frames: readonly WatchEvent[]): readonly EventGroup[] {
   const runs: EventGroup[] = [];
   for (const frame of frames) {
     if (frame.kind !== 'changes') continue;
@@ -44,7 +47,6 @@ export function groupEvents(frames: readonly WatchEvent[]): readonly EventGroup[
       run.sizeBytesMax += eventBytesMax(change) + (change.previous === undefined ? 0 : eventBytesMax(change.previous));
     }
   }
-  groupsByFrames.set(frames, runs);
   return runs;
 }
 
