@@ -8,6 +8,7 @@ import type { createConnection, Socket, TcpNetConnectOpts } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { WebSocket, type ClientOptions } from 'ws';
 import { assert } from '../base/assert.js';
+import { exponentialBackoffMs } from '../base/backoff.js';
 import type { Identity, NodeId } from '../base/env.js';
 import { lookupHost } from '../base/host-lookup.js';
 import { wireLimits } from '../wire/limits.js';
@@ -189,8 +190,8 @@ export class Dialer {
 
   private scheduleRedial(): void {
     const { redialMsMin, redialMsMax } = this.limits;
-    const upper = Math.min(redialMsMax, redialMsMin * 2 ** Math.min(this.failureCount, 30));
-    const delayMs = redialMsMin + Math.random() * (upper - redialMsMin);
+    const upperMs = exponentialBackoffMs(this.failureCount, redialMsMin, redialMsMax);
+    const delayMs = redialMsMin + Math.random() * (upperMs - redialMsMin);
     this.timer = setTimeout(() => this.connect(), delayMs);
   }
 }
