@@ -6,13 +6,20 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { LoadClient } from '../src/cli/bench/load.js';
+import type { NodeProcess } from '../src/cli/bench/processes.js';
 import { onCleanup, temporaryDirectory } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
 import { connectionCount, loadedFromHere, startEtcdMembers, type System } from './systems.js';
 
-const clientPackages = ['etcd3@1.1.2', 'redis@6.4.0', '@nats-io/kv@3.4.0', '@nats-io/transport-node@3.5.0'];
+const clientPackages = [
+  'etcd3@1.1.2',
+  'redis@6.4.0',
+  '@nats-io/kv@3.4.0',
+  '@nats-io/transport-node@3.5.0',
+  'node-zookeeper-client@1.1.3',
+];
 const clientsDirectory = join(tmpdir(), 'kvorum-node-clients');
 
 /** etcd through `etcd3`, the client of most Node services that use it. */
@@ -37,7 +44,7 @@ export async function startEtcdOfNode(): Promise<System> {
 export async function startRedis(): Promise<System> {
   const program = programOf('redis-server', 'REDIS_BIN');
   const flags = ['--port', '16379', '--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
-  const server = start(program, [...flags, '--dir', temporaryDirectory()]);
+  const server = startMember('redis', program, [...flags, '--dir', temporaryDirectory()]);
   const { createClient } = await load<{ createClient: (options: object) => RedisClient }>('redis');
   const connections = await Promise.all(
     Array.from({ length: connectionCount }, async (): Promise<LoadClient> => {
@@ -49,16 +56,19 @@ export async function startRedis(): Promise<System> {
       return { put: (key, value) => client.set(key, value), get: (key) => client.get(key) };
     }),
   );
-  const open = loadedFromHere(connections, [{ id: 'redis', pid: server.pid ?? 0 }]);
+  const open = loadedFromHere(connections, [server]);
   return { name: 'redis', version: versionOf(program), open };
 }
 
-/** Three servers with three replicas of the bucket, each synced before responding. Gets may be stale. */
+/**
+ * Three servers with three replicas of the bucket, each synced before responding. The clients connect to the
+ * bucket's leader, as kvorum's do. Any replica may serve a get, so it may be stale.
+ */
 export async function startNats(): Promise<System> {
-  const program = programOf('nats-server', 'NATS_BIN');
+  const program = programOf('nats-server', 'NATS_BIN', downloadNats);
   const directory = temporaryDirectory();
   const routes = [1, 2, 3].map((node) => `nats://127.0.0.1:1624${node}`).join(', ');
-  const servers = [1, 2, 3].map((node) => {
+  const processes = [1, 2, 3].map((node) => {
     const config = join(directory, `n${node}.conf`);
     writeFileSync(
       config,
@@ -68,26 +78,36 @@ jetstream { store_dir: "${directory}/n${node}", sync_interval: always }
 cluster { name: bench, listen: 127.0.0.1:1624${node}, routes: [${routes}] }
 `,
     );
-    return start(program, ['--config', config]);
+    return startMember(`n${node}`, program, ['--config', config]);
   });
   const { connect } = await load<{ connect: (options: object) => Promise<NatsConnection> }>('@nats-io/transport-node');
   const { Kvm } = await load<{ Kvm: new (connection: NatsConnection) => NatsBuckets }>('@nats-io/kv');
-  const connections: LoadClient[] = [];
-  while (connections.length < connectionCount) {
-    const connection = await connect({ servers: '127.0.0.1:14221', waitOnFirstConnect: true });
+  const openBucket = async (serverName: string): Promise<NatsBucket> => {
+    const servers = `127.0.0.1:1422${serverName.slice(1)}`;
+    const connection = await connect({ servers, waitOnFirstConnect: true });
     onCleanup(() => connection.close());
     // The servers first have to find each other.
-    const create = () => new Kvm(connection).create('bench', { replicas: 3, history: 1 });
-    const bucket = await until(create, 'a bucket of NATS');
-    // A slash is no part of a key there.
-    const keyOf = (key: string): string => key.replace('/', '.');
-    connections.push({
-      put: (key, value) => bucket.put(keyOf(key), value),
-      get: (key) => bucket.get(keyOf(key)),
-    });
+    return until(() => new Kvm(connection).create('bench', { replicas: 3, history: 1 }), 'a bucket of NATS');
+  };
+  const firstBucket = await openBucket('n1');
+  const leader = await until(async () => (await firstBucket.status()).streamInfo.cluster?.leader, 'a leader of NATS');
+  // NATS separates the parts of a key with dots.
+  const keyOf = (key: string): string => key.replaceAll('/', '.');
+  const connections: LoadClient[] = [];
+  while (connections.length < connectionCount) {
+    const bucket = await openBucket(leader);
+    connections.push({ put: (key, value) => bucket.put(keyOf(key), value), get: (key) => bucket.get(keyOf(key)) });
   }
-  const processes = servers.map(({ pid = 0 }, index) => ({ id: `n${index + 1}`, pid }));
-  return { name: 'NATS KV', version: versionOf(program), open: loadedFromHere(connections, processes) };
+  const open = loadedFromHere(connections, processes);
+  return { name: 'NATS KV', version: versionOf(program), mayReadStale: true, open };
+}
+
+/** Returns the directory of the downloaded server. */
+function downloadNats(): string {
+  const script = fileURLToPath(new URL('./download-nats.sh', import.meta.url));
+  return execFileSync(script, { stdio: ['ignore', 'pipe', 'inherit'] })
+    .toString()
+    .trim();
 }
 
 interface Etcd3Client {
@@ -120,6 +140,7 @@ interface NatsBuckets {
 interface NatsBucket {
   put(key: string, value: string): Promise<unknown>;
   get(key: string): Promise<unknown>;
+  status(): Promise<{ streamInfo: { cluster?: { leader?: string } } }>;
 }
 
 /** Imports a package from `directory`, after installing `packages` there if it is missing. */
@@ -133,21 +154,29 @@ export async function load<T>(name: string, directory = clientsDirectory, packag
   return (await import(pathToFileURL(path).href)) as T;
 }
 
-/** Finds the program in the directory named by `variable`, or on PATH. */
-export function programOf(name: string, variable: string): string {
-  const directory = process.env[variable];
+/** Finds the program in the directory named by `variable`, or else in the one that `download` returns, or on PATH. */
+export function programOf(name: string, variable: string, download?: () => string): string {
+  const directory = process.env[variable] ?? download?.();
   const path = directory === undefined ? name : join(directory, name);
   try {
     execFileSync(path, ['--version'], { stdio: 'ignore' });
     return path;
   } catch (cause) {
-    throw new Error(`there is no ${name}: install it, or name its folder in ${variable}`, { cause });
+    throw new Error(`${name} not found: install it, or set ${variable} to its directory`, { cause });
   }
 }
 
 function versionOf(program: string): string {
   const text = execFileSync(program, ['--version']).toString();
   return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? text.trim();
+}
+
+/**
+ * Starts a server in its own session, as `LocalCluster` does with kvorum's nodes. Linux shares the CPU between
+ * sessions, so both systems are then scheduled alike.
+ */
+export function startMember(id: string, program: string, flags: readonly string[]): NodeProcess {
+  return { id, pid: start(program, flags, { detached: true }).pid ?? 0 };
 }
 
 export function start(program: string, flags: readonly string[], options: SpawnOptions = {}): ChildProcess {

@@ -1,15 +1,21 @@
 // npm run bench:run -- peers: compares kvorum with another system under the same loads, on this machine.
 //
 //   npm run bench:run -- peers [--beside etcd] [--quick] [--rounds 3] [--seconds 10] [--keys-max N]
-//                              [--ops put,get] [--clients 1,64] [--value-bytes N] [--out DIR]
+//                              [--keys N] [--ops put,get] [--clients 1,64] [--value-bytes N] [--out DIR]
 //
-// --beside: etcd (with a load generator in Go), etcd3 (etcd through that npm client), nats or redis. The last
-// three are driven from Node, as kvorum is. Both systems stay running and are loaded alternately, so both
-// runs of a pair see the same machine conditions. Each load warms up until its rate settles. --quick takes
-// under ten minutes. --keys-max skips loads with more keys, and --ops, --clients and --value-bytes select
-// loads. Writes JSON and SVG files named after the peer (etcd.json, etcd.svg) to DIR. For etcd, run
-// `bench/etcd/etcd.sh install` first. ETCD_BIN, NATS_BIN and REDIS_BIN name the directories of programs
-// that are not on PATH.
+// --beside: etcd (with a load generator in Go), etcd3 (etcd through that npm client), zookeeper, nats or redis.
+// All but the first are driven from Node, as kvorum is. Every system syncs each write before it responds, and
+// all but Redis have three replicas. Of these replicated systems, only kvorum and etcd have linearizable gets:
+// ZooKeeper and NATS KV serve a get without a quorum, so it may be stale.
+//
+// Both systems stay running and are loaded alternately, so both runs of a pair see the same machine conditions.
+// Each load warms up until its rate settles. --quick takes under ten minutes. --keys-max skips loads with more
+// keys, --keys sets the number of keys of every load, and --ops, --clients and --value-bytes select loads.
+// Writes JSON and SVG files named after the peer (etcd.json, etcd.svg) to DIR.
+//
+// For etcd, run `bench/etcd/etcd.sh install` first. For ZooKeeper, install Debian's libzookeeper-java, or set
+// ZOOKEEPER_CLASSPATH. NATS is downloaded from Debian. ETCD_BIN, JAVA_BIN, NATS_BIN and REDIS_BIN name the
+// directories of other builds.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,6 +31,7 @@ import { rowName, rowOf, type Pair, type Row } from './ratios.js';
 import { startEtcdOfNode, startNats, startRedis } from './node-clients.js';
 import { runUndisturbed, startEtcd, startKvorum, type Stats, type System } from './systems.js';
 import { dataSets, plainDataSets, quickDataSets, type DataSet } from './workloads.js';
+import { startZooKeeper } from './zookeeper.js';
 
 const { values } = parseArgs({
   options: {
@@ -33,6 +40,7 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '3' },
     seconds: { type: 'string' },
     'keys-max': { type: 'string', default: '1000000' },
+    keys: { type: 'string' },
     ops: { type: 'string' },
     clients: { type: 'string' },
     'value-bytes': { type: 'string' },
@@ -41,10 +49,12 @@ const { values } = parseArgs({
 });
 const rounds = integerParser(1, 100)(values.rounds);
 const seconds = integerParser(1, 3_600)(values.seconds ?? (values.quick ? '3' : '10'));
+const keysOverride = values.keys === undefined ? undefined : integerParser(1, 100_000_000)(values.keys);
 
 const peers: Readonly<Record<string, () => Promise<System>>> = {
   etcd: startEtcd,
   etcd3: startEtcdOfNode,
+  zookeeper: startZooKeeper,
   nats: startNats,
   redis: startRedis,
 };
@@ -52,6 +62,11 @@ const peers: Readonly<Record<string, () => Promise<System>>> = {
 /** A rate has settled once it grows by no more than this factor from one second to the next. */
 const settledGrowth = 1.05;
 const warmUpSecondsMax = values.quick ? 3 : 10;
+/**
+ * The JVM optimizes a method after about 15,000 calls, and its rate can seem settled before that. Beside ZooKeeper,
+ * both systems therefore first serve this many requests of each operation, from so few clients that few share a sync.
+ */
+const jitWarmUp = { operations: 20_000, clients: 2 };
 /** The maximum bytes of values in flight while the key space is filled. */
 const fillBytesMax = 8 * 1_048_576;
 
@@ -67,6 +82,14 @@ async function fill(system: System, { keys, workloads: [first] }: DataSet): Prom
   const load = system.open(put, keys);
   await load.run({ operationsMax: keys });
   load.close();
+}
+
+async function warmUpJit(system: System, workloads: readonly Workload[], keys: number): Promise<void> {
+  for (const workload of new Map(workloads.map((workload) => [workload.operation, workload])).values()) {
+    const load = system.open({ ...workload, clients: jitWarmUp.clients }, keys);
+    await load.run({ operationsMax: jitWarmUp.operations });
+    load.close();
+  }
 }
 
 async function measure(system: System, workload: Workload, keys: number): Promise<Stats> {
@@ -94,7 +117,7 @@ function isSelected(list: string | undefined, value: string | number): boolean {
 async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
   const rows: Row[] = [];
   for (const dataSet of chosenDataSets()) {
-    const { keys } = dataSet;
+    const keys = keysOverride ?? dataSet.keys;
     const workloads = dataSet.workloads.filter(
       ({ operation, clients, valueBytes }) =>
         isSelected(values.ops, operation) &&
@@ -103,7 +126,10 @@ async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
     );
     if (workloads.length === 0) continue;
     console.error(`filling ${keys} keys`);
-    for (const system of [kvorum, peer]) await fill(system, dataSet);
+    for (const system of [kvorum, peer]) {
+      await fill(system, { ...dataSet, keys });
+      if (values.beside === 'zookeeper') await warmUpJit(system, workloads, keys);
+    }
     for (const workload of workloads) {
       const pairs: Pair[] = [];
       for (let round = 1; round <= rounds; round++) {
@@ -166,6 +192,9 @@ try {
   const machine = describeMachine();
   const title = `kvorum ${kvorum.version} beside ${peer.name} ${peer.version}, ${machineName()}`;
   console.log([title, ...tableOf(rows)].join('\n'));
+  if (peer.mayReadStale === true) {
+    console.log(`Only kvorum's and etcd's gets are linearizable. Those of ${peer.name} may be stale.`);
+  }
   mkdirSync(values.out, { recursive: true });
   const versions = { kvorum: kvorum.version, [values.beside]: peer.version };
   const file = join(values.out, values.beside);

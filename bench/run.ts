@@ -28,7 +28,7 @@ const benchmarks = new Map([
   ['mirror', 'the lag of a mirror cluster'],
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
   ['orders', 'simultaneous transactions on one key, compared with the same ones in sequence'],
-  ['peers', 'throughput compared with etcd, NATS or Redis'],
+  ['peers', 'throughput compared with etcd, ZooKeeper, NATS KV or Redis'],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],
   ['slow-disk', 'the latency of cached gets while other gets miss the page cache'],

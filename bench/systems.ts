@@ -38,6 +38,8 @@ export interface Load {
 export interface System {
   readonly name: string;
   readonly version: string;
+  /** Its gets are not linearizable: they need no quorum, and so do less work than kvorum's. */
+  readonly mayReadStale?: boolean;
   open(workload: Workload, keys: number): Load;
 }
 
