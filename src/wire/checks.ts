@@ -97,7 +97,7 @@ export function listAt(
 }
 
 /** Whether `text` is 1 .. `max` printable ASCII characters. */
-function isPrintableAscii(text: string, max: number): boolean {
+export function isPrintableAscii(text: string, max: number): boolean {
   if (text.length === 0 || text.length > max) return false;
   for (let i = 0; i < text.length; i++) {
     const unit = text.charCodeAt(i);

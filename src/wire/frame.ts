@@ -1,8 +1,8 @@
 // Declares the frames of the wire protocol. A frame is one request, response or notification, sent as a
 // msgpack array that starts with the frame's number. Its number, kind and ordered fields define its type,
 // arity, encoder and validating decoder. Numbers and positions never change their meaning within a protocol
-// version. A frame on a hot path may add a hand-written codec (`withCustomCodec`), or a fast path that reads
-// and writes message bytes directly (`withFastPath`). Both must behave exactly like the declaration.
+// version. A frame on a hot path may add a fast path that reads and writes message bytes directly
+// (`withFastPath`). It must behave exactly like the declaration.
 
 import { assert } from '../base/assert.js';
 import { checkArity } from './checks.js';
@@ -35,8 +35,6 @@ export interface FrameDefinition<T extends HasKind> {
   readonly encode: (frame: T) => WireFrame;
   /** Throws `PROTOCOL` for a malformed frame. */
   readonly decode: (positions: WireArray) => T;
-  /** The generic declaration of a frame that has a hand-written codec. */
-  readonly declared?: FrameDefinition<T>;
   readonly fastPath?: FastPath<T>;
 }
 
@@ -90,9 +88,7 @@ export function extendFrame<T extends HasKind, L extends Fields>(
   const { fieldCount, push } = defineRow('', fields);
   const read = createRowReader('', fields);
   const { number, kind, arity, encode, decode } = declared;
-  const byDeclaration = declared.declared;
   return {
-    ...(byDeclaration === undefined ? {} : { declared: extendFrame(byDeclaration, later) }),
     number,
     kind,
     arity,
@@ -176,24 +172,6 @@ export function defineHelloFrame<F extends Fields, L extends Fields = Record<nev
         }
         return found as Hello;
       }),
-  };
-}
-
-/** Gives a hot frame a hand-written codec. `decode` is called with an array of the declared arity. */
-export function withCustomCodec<T extends HasKind>(
-  declared: FrameDefinition<T>,
-  encode: (frame: NoInfer<T>) => WireFrame,
-  decode: (positions: WireArray) => NoInfer<T>,
-): FrameDefinition<T> {
-  const { arity, kind } = declared;
-  return {
-    ...declared,
-    encode,
-    decode: (positions) => {
-      checkArity(positions, arity, kind);
-      return decode(positions);
-    },
-    declared,
   };
 }
 

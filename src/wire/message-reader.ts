@@ -3,10 +3,15 @@
 // and the generic decoder accepts the message or reports the error. It must never accept what a declaration
 // rejects, or decode it differently.
 
-import { asBuffer, type ByteString } from '../base/bytes.js';
+import { asBuffer, matchesByteStringAt, type ByteString } from '../base/bytes.js';
+import type { NodeId } from '../base/env.js';
+import { isPrintableAscii } from './checks.js';
 import { wireLimits } from './limits.js';
+import { isNodeId } from './node-id.js';
 
 const emptyBuffer = Buffer.alloc(0);
+/** Enough for the members of a large cluster. */
+const knownNodeIdsMax = 16;
 
 export class MessageReader {
   needsFallback = false;
@@ -14,6 +19,8 @@ export class MessageReader {
   private offset = 0;
   /** The number of elements in all arrays so far, counted as in `validateMsgpack`. */
   private elementCount = 0;
+  /** Valid ids that were read recently. Comparing bytes with them is cheaper than making and validating a string. */
+  private readonly knownNodeIds: NodeId[] = [];
 
   /** Starts reading a message. Call `end` afterwards, or the reader keeps it in memory. */
   begin(bytes: Uint8Array): void {
@@ -67,6 +74,27 @@ export class MessageReader {
     return this.bytes.toString('latin1', this.offset, (this.offset += length));
   }
 
+  /** `1` .. `max` printable ASCII characters. */
+  readAscii(max: number): string {
+    const length = this.readStringLength();
+    const text = this.bytes.toString('latin1', this.offset, (this.offset += length));
+    if (!isPrintableAscii(text, max)) this.requestFallback();
+    return text;
+  }
+
+  readNodeId(): NodeId {
+    const length = this.readStringLength();
+    const { bytes, offset, knownNodeIds } = this;
+    this.offset += length;
+    for (const known of knownNodeIds) {
+      if (known.length === length && matchesByteStringAt(bytes, known, offset)) return known;
+    }
+    const text = bytes.toString('latin1', offset, offset + length);
+    if (!isNodeId(text)) this.requestFallback();
+    else if (knownNodeIds.unshift(text) > knownNodeIdsMax) knownNodeIds.pop();
+    return text;
+  }
+
   requestFallback(): number {
     this.needsFallback = true;
     return 0;
@@ -91,6 +119,14 @@ export class MessageReader {
     this.offset += 8;
     // Normalizes -0 to 0, as `uintAt` does.
     return Number.isSafeInteger(value) ? value + 0 : this.requestFallback();
+  }
+
+  private readStringLength(): number {
+    const token = this.bytes[this.offset++] ?? 0;
+    let length = token - 0xa0;
+    if (token === 0xd9) length = this.readNumber(1);
+    else if (length < 0 || length >= 32) return this.requestFallback();
+    return this.offset + length <= this.bytes.length ? length : this.requestFallback();
   }
 
   private readBinaryLength(max: number, min: number): number {

@@ -147,6 +147,19 @@ export class MessageWriter {
     this.end = writeByteString(this.buffer, this.end, value);
   }
 
+  /** A string of at most 255 ASCII characters. */
+  writeAscii(text: string): void {
+    this.reserve(2 + text.length);
+    const { buffer } = this;
+    if (text.length < 32) {
+      buffer[this.end++] = 0xa0 | text.length;
+    } else {
+      buffer[this.end++] = 0xd9;
+      buffer[this.end++] = text.length;
+    }
+    this.end = writeByteString(buffer, this.end, text);
+  }
+
   /** Copies a range of the buffer, inserting the external binaries inside it or at its end. */
   private joinRange(start: number, end: number): Uint8Array {
     const within = this.externalBinaries.splice(

@@ -66,7 +66,6 @@ const cases = [
   ...casesOf('peer', peerFrames, peerFrameOf),
   ...casesOf('raft', raftFrames, raftMessageOf),
 ];
-const byHand = cases.filter(({ declared }) => declared.declared !== undefined);
 
 /** The positions as they come out of a message. */
 const sent = (positions: readonly WireValue[]): unknown[] => [...unpackArray(packValue(positions))];
@@ -147,48 +146,6 @@ describe('a declared frame', () => {
 });
 
 describe('hand-written codecs', () => {
-  it('cover the peer frames of every write and read', () => {
-    expect(byHand.map(({ name }) => name)).toEqual([
-      'raft appendEntries',
-      'raft appendEntriesResult',
-      'raft heartbeat',
-      'raft heartbeatResult',
-      'raft readIndex',
-      'raft readIndexResult',
-    ]);
-  });
-
-  it.each(byHand)('$name has the bytes and the values of its declaration', ({ declared, arbitrary }) => {
-    const { declared: byDeclaration = declared } = declared;
-    fc.assert(
-      fc.property(arbitrary, (given) => {
-        const bytes = packValue(declared.encode(given));
-        expect(Buffer.from(bytes).equals(packValue(byDeclaration.encode(given)))).toBe(true);
-        expect(plain(declared.decode(unpackArray(bytes)))).toEqual(plain(byDeclaration.decode(unpackArray(bytes))));
-      }),
-      { numRuns: iterations(200) },
-    );
-  });
-
-  it.each(byHand)('$name refuses what its declaration refuses', ({ declared, arbitrary }) => {
-    const { declared: byDeclaration = declared } = declared;
-    fc.assert(
-      fc.property(arbitrary, fc.nat(), fc.constantFrom(...oddValues), (given, at, odd) => {
-        const positions = sent(declared.encode(given));
-        positions[1 + (at % (positions.length - 1))] = odd;
-        const [hand, declaration] = [declared, byDeclaration].map(({ decode }) => errorOf(() => decode(positions)));
-        expect(hand?.code).toBe(declaration?.code);
-        expect(hand?.message).toBe(declaration?.message);
-        for (const other of [positions.slice(0, -1), [...positions, null]]) {
-          expect(errorOf(() => declared.decode(other))?.message).toContain(
-            `${declared.kind} must have ${declared.arity} fields`,
-          );
-        }
-      }),
-      { numRuns: iterations(300) },
-    );
-  });
-
   it('encode a key record like its declaration', () => {
     const pushed = (
       row: RowCodec<Parameters<typeof fastKeyRecordRow.push>[1]>,
@@ -230,7 +187,7 @@ describe('fast paths', () => {
     return reader.end() ? found : undefined;
   };
 
-  it('cover the client frames of every write, read and watch', () => {
+  it('cover the frames of every write, read and watch', () => {
     expect(direct.map(({ name }) => name)).toEqual([
       'client write',
       'client get',
@@ -240,6 +197,14 @@ describe('fast paths', () => {
       'server transacted',
       'watch changes',
       'argument of watch',
+      'peer relayRequests',
+      'peer relayResponses',
+      'raft appendEntries',
+      'raft appendEntriesResult',
+      'raft heartbeat',
+      'raft heartbeatResult',
+      'raft readIndex',
+      'raft readIndexResult',
     ]);
   });
 

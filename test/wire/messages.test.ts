@@ -7,6 +7,7 @@ import { packMessage } from '../../src/wire/codec.js';
 import { frameCodec } from '../../src/wire/frame.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import { decodeMessage, encodeMessages } from '../../src/wire/messages.js';
+import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 
 const codec = frameCodec<ServerFrame>(serverFrames);
 const lengths = fc.constantFrom(1, 300, 8_192, 8_193, 60_000);
@@ -35,4 +36,14 @@ test('large values among small ones keep their positions, in messages of bounded
     }),
   );
   expect(splitCount).toBeGreaterThan(5);
+});
+
+test('a node id is not mistaken for a similar one that was read before, and an invalid one is always rejected', () => {
+  const frameFrom = (from: string) =>
+    ({ kind: 'raft', message: { kind: 'readIndex', from, to: 'n1', term: 1, requestId: 1 } }) as const;
+  const roundTrip = (from: string) => decodePeerFrames(encodePeerFrames([frameFrom(from)]));
+  const validIds = ['n1', 'n', 'n10', 'n2', ...[31, 32, 64].map((length) => 'n'.repeat(length))];
+  for (const id of [...validIds, ...validIds]) expect(roundTrip(id)).toEqual([frameFrom(id)]);
+  const invalidIds = ['', '.n1', 'n/1', 'n'.repeat(65)];
+  for (const id of [...invalidIds, ...invalidIds]) expect(() => roundTrip(id)).toThrow('a node id');
 });

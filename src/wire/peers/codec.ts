@@ -2,16 +2,19 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
-import { decodeFrames, packMessage, packMessages } from '../codec.js';
+import { decodeFrames } from '../codec.js';
 import { frameCodec } from '../frame.js';
 import { entryLimits } from '../limits.js';
-import type { WireArray, WireFrame } from '../values.js';
+import { decodeMessage, encodeMessage, encodeMessages } from '../messages.js';
 import { handshakeFrames, peerFrames } from './frames.js';
 import type { HandshakeFrame, PeerFrame, PeerRaftFrame } from './frames.js';
 import { raftFrames } from './raft-frames.js';
 
-const raftCodec = frameCodec<Message>(raftFrames);
-const nonRaftCodec = frameCodec<Exclude<PeerFrame, PeerRaftFrame>>(peerFrames);
+/** Raft messages are frames on the wire, but `PeerFrame` wraps them, so that a receiver needs one case for all. */
+type UnwrappedFrame = Message | Exclude<PeerFrame, PeerRaftFrame>;
+
+const codec = frameCodec<UnwrappedFrame>({ ...raftFrames, ...peerFrames });
+const raftKinds: ReadonlySet<string> = new Set(Object.keys(raftFrames));
 
 const handshakeCodec = frameCodec<HandshakeFrame>(handshakeFrames);
 
@@ -20,7 +23,7 @@ const handshakeBytesMax: number = entryLimits.bootstrapBytesMax + 4_096;
 
 /** Encodes all frames as one message. Throws `TOO_LARGE` if it exceeds the message limits. */
 export function encodePeerFrames(frames: readonly PeerFrame[]): Uint8Array {
-  return packMessage(frames.map(toWire));
+  return encodeMessage(frames.map(unwrap), codec);
 }
 
 /**
@@ -28,12 +31,12 @@ export function encodePeerFrames(frames: readonly PeerFrame[]): Uint8Array {
  * large.
  */
 export function encodePeerMessages(frames: readonly PeerFrame[]): Uint8Array[] {
-  return packMessages(frames.map(toWire));
+  return encodeMessages(frames.map(unwrap), codec);
 }
 
 /** The frames of a message. Payloads are views into `bytes`. Throws `PROTOCOL` for anything malformed. */
 export function decodePeerFrames(bytes: Uint8Array): PeerFrame[] {
-  return decodeFrames(bytes, 'peer', fromWire);
+  return decodeMessage(bytes, 'peer', codec).map(wrap);
 }
 
 /**
@@ -50,11 +53,14 @@ export function decodeHandshake(bytes: Uint8Array): HandshakeFrame[] {
   return decodeFrames(bytes, 'handshake', (positions) => handshakeCodec.decode(positions));
 }
 
-function toWire(frame: PeerFrame): WireFrame {
-  return frame.kind === 'raft' ? raftCodec.encode(frame.message) : nonRaftCodec.encode(frame);
+function unwrap(frame: PeerFrame): UnwrappedFrame {
+  return frame.kind === 'raft' ? frame.message : frame;
 }
 
-function fromWire(positions: WireArray): PeerFrame | undefined {
-  const message = raftCodec.decode(positions);
-  return message === undefined ? nonRaftCodec.decode(positions) : { kind: 'raft', message };
+function wrap(frame: UnwrappedFrame): PeerFrame {
+  return isRaftMessage(frame) ? { kind: 'raft', message: frame } : frame;
+}
+
+function isRaftMessage(frame: UnwrappedFrame): frame is Message {
+  return raftKinds.has(frame.kind);
 }

@@ -1,13 +1,16 @@
-// Declares the frames for Raft messages. Those used by every write and read have hand-written codecs. The
+// Declares the frames for Raft messages. Those used by every write and read have a fast path. The
 // receiver must check that `from` is the link's authenticated peer.
 
+import { namesByCode } from '../../base/enum-codes.js';
 import type { AppendEntries, Heartbeat, HeartbeatResult, Message } from '../../raft/messages.js';
 import type { AppendEntriesResult, ReadIndexRequest, ReadIndexResult, VoteRejection } from '../../raft/messages.js';
 import type { EntryKind, LogEntry } from '../../raft/types.js';
-import { booleanAt, bytesAt, listAt, nodeIdAt, uintAt } from '../checks.js';
+import { bytesAt, listAt, uintAt } from '../checks.js';
 import { boolean, count, nodeId, optional, uint, enumField, type FieldCodec } from '../fields.js';
-import { withCustomCodec, defineFrame, extendFrame, type FrameDefinition, type FrameTable } from '../frame.js';
+import { defineFrame, extendFrame, withFastPath, type FrameTable } from '../frame.js';
 import { entryLimits } from '../limits.js';
+import type { MessageReader } from '../message-reader.js';
+import type { MessageWriter } from '../message-writer.js';
 import type { WireValue } from '../values.js';
 
 const envelopeFields = { from: nodeId, to: nodeId, term: count };
@@ -20,9 +23,13 @@ const voteResponseFields = {
 
 const entriesMax = 10_000;
 const prevLogIndexMax = Number.MAX_SAFE_INTEGER - entriesMax;
-const entryKind = enumField<EntryKind>({ command: 0, noop: 1, configuration: 2 });
+const entryKindCodes: Readonly<Record<EntryKind, number>> = { command: 0, noop: 1, configuration: 2 };
+const entryKindsByCode = namesByCode(entryKindCodes);
+const entryKind = enumField(entryKindCodes);
 /** Positions per entry: term, kind and payload. */
 const fieldsPerEntry = 3;
+/** More entries would exceed the values that a fast-path frame may have. Only a follower that catches up gets more. */
+const fastEntriesMax = 2;
 
 /**
  * The entries, flattened into one array. Their indexes are derived from prevLogIndex, which is the preceding
@@ -50,7 +57,47 @@ const entriesField: FieldCodec<readonly LogEntry[]> = {
   },
 };
 
-const appendEntries: FrameDefinition<AppendEntries> = withCustomCodec<AppendEntries>(
+function writeEnvelope(into: MessageWriter, message: Message): void {
+  into.writeAscii(message.from);
+  into.writeAscii(message.to);
+  into.writeUint(message.term);
+}
+
+function writeAppendEntries(into: MessageWriter, message: AppendEntries): void {
+  writeEnvelope(into, message);
+  into.writeUint(message.prevLogTerm);
+  into.writeUint(message.leaderCommit);
+  into.writeUint(message.prevLogIndex);
+  into.writeArrayHeader(fieldsPerEntry * message.entries.length);
+  for (const { term, kind, payload } of message.entries) {
+    into.writeUint(term);
+    into.writeUint(entryKindCodes[kind]);
+    into.writeBinary(payload);
+  }
+}
+
+function readAppendEntries(reader: MessageReader): AppendEntries {
+  const from = reader.readNodeId();
+  const to = reader.readNodeId();
+  const term = reader.readUint();
+  const prevLogTerm = reader.readUint();
+  const leaderCommit = reader.readUint();
+  const prevLogIndex = reader.readUint(prevLogIndexMax);
+  const entryCount = reader.readArrayHeader() / fieldsPerEntry;
+  if (!Number.isInteger(entryCount) || entryCount > entriesMax) reader.requestFallback();
+  const entries: LogEntry[] = [];
+  while (entries.length < entryCount && !reader.needsFallback) {
+    entries.push({
+      index: prevLogIndex + entries.length + 1,
+      term: reader.readUint(Number.MAX_SAFE_INTEGER, 1),
+      kind: entryKindsByCode[reader.readUint(entryKindsByCode.length - 1)] as EntryKind,
+      payload: reader.readBinary(entryLimits.payloadBytesMax),
+    });
+  }
+  return { kind: 'appendEntries', from, to, term, prevLogTerm, leaderCommit, prevLogIndex, entries };
+}
+
+const appendEntries = withFastPath<AppendEntries>(
   defineFrame(14, 'appendEntries', {
     ...envelopeFields,
     prevLogTerm: count,
@@ -58,23 +105,12 @@ const appendEntries: FrameDefinition<AppendEntries> = withCustomCodec<AppendEntr
     prevLogIndex: uint(prevLogIndexMax),
     entries: entriesField,
   }),
-  (given) => {
-    const { from, to, term, prevLogTerm, leaderCommit, prevLogIndex } = given;
-    return [14, from, to, term, prevLogTerm, leaderCommit, prevLogIndex, entriesField.write(given.entries)];
-  },
-  (positions) => ({
-    kind: 'appendEntries',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    prevLogTerm: uintAt(positions, 4, 'prevLogTerm'),
-    leaderCommit: uintAt(positions, 5, 'leaderCommit'),
-    prevLogIndex: uintAt(positions, 6, 'prevLogIndex', prevLogIndexMax),
-    entries: entriesField.read(positions, 7, 'entries'),
-  }),
+  writeAppendEntries,
+  readAppendEntries,
+  ({ entries }) => entries.length <= fastEntriesMax,
 );
 
-const appendEntriesResult: FrameDefinition<AppendEntriesResult> = withCustomCodec<AppendEntriesResult>(
+const appendEntriesResult = withFastPath<AppendEntriesResult>(
   defineFrame(15, 'appendEntriesResult', {
     ...envelopeFields,
     success: boolean,
@@ -82,78 +118,98 @@ const appendEntriesResult: FrameDefinition<AppendEntriesResult> = withCustomCode
     hintIndex: count,
     hintTerm: count,
   }),
-  ({ from, to, term, success, matchIndex, hintIndex, hintTerm }) => {
-    return [15, from, to, term, success, matchIndex, hintIndex, hintTerm];
+  (into, message) => {
+    writeEnvelope(into, message);
+    into.writeBoolean(message.success);
+    into.writeUint(message.matchIndex);
+    into.writeUint(message.hintIndex);
+    into.writeUint(message.hintTerm);
   },
-  (positions) => ({
+  (from) => ({
     kind: 'appendEntriesResult',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    success: booleanAt(positions, 4, 'success'),
-    matchIndex: uintAt(positions, 5, 'matchIndex'),
-    hintIndex: uintAt(positions, 6, 'hintIndex'),
-    hintTerm: uintAt(positions, 7, 'hintTerm'),
+    from: from.readNodeId(),
+    to: from.readNodeId(),
+    term: from.readUint(),
+    success: from.readBoolean(),
+    matchIndex: from.readUint(),
+    hintIndex: from.readUint(),
+    hintTerm: from.readUint(),
   }),
 );
 
-const heartbeat: FrameDefinition<Heartbeat> = withCustomCodec<Heartbeat>(
+const heartbeat = withFastPath<Heartbeat>(
   defineFrame(16, 'heartbeat', { ...envelopeFields, leaderCommit: count, round: count }),
-  ({ from, to, term, leaderCommit, round }) => [16, from, to, term, leaderCommit, round],
-  (positions) => ({
-    kind: 'heartbeat',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    leaderCommit: uintAt(positions, 4, 'leaderCommit'),
-    round: uintAt(positions, 5, 'round'),
-  }),
-);
-
-const baseHeartbeatResult = withCustomCodec<Omit<HeartbeatResult, 'promisedMs'>>(
-  defineFrame(17, 'heartbeatResult', { ...envelopeFields, round: count, commitIndex: count, commitTerm: count }),
-  ({ from, to, term, round, commitIndex, commitTerm }) => {
-    return [17, from, to, term, round, commitIndex, commitTerm];
+  (into, message) => {
+    writeEnvelope(into, message);
+    into.writeUint(message.leaderCommit);
+    into.writeUint(message.round);
   },
-  (positions) => ({
-    kind: 'heartbeatResult',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    round: uintAt(positions, 4, 'round'),
-    commitIndex: uintAt(positions, 5, 'commitIndex'),
-    commitTerm: uintAt(positions, 6, 'commitTerm'),
+  (from) => ({
+    kind: 'heartbeat',
+    from: from.readNodeId(),
+    to: from.readNodeId(),
+    term: from.readUint(),
+    leaderCommit: from.readUint(),
+    round: from.readUint(),
   }),
 );
 
 /**
- * The extra field is sent only if leader leases are enabled. Versions that cannot decode the field do not
+ * `promisedMs` is sent only if leader leases are enabled. Versions that cannot decode the field do not
  * support leader leases either.
  */
-const heartbeatResult: FrameDefinition<HeartbeatResult> = extendFrame(baseHeartbeatResult, { promisedMs: count });
+const heartbeatResult = withFastPath<HeartbeatResult>(
+  extendFrame(
+    defineFrame(17, 'heartbeatResult', { ...envelopeFields, round: count, commitIndex: count, commitTerm: count }),
+    { promisedMs: count },
+  ),
+  (into, message) => {
+    writeEnvelope(into, message);
+    into.writeUint(message.round);
+    into.writeUint(message.commitIndex);
+    into.writeUint(message.commitTerm);
+  },
+  (from) => ({
+    kind: 'heartbeatResult',
+    from: from.readNodeId(),
+    to: from.readNodeId(),
+    term: from.readUint(),
+    round: from.readUint(),
+    commitIndex: from.readUint(),
+    commitTerm: from.readUint(),
+  }),
+  ({ promisedMs }) => promisedMs === undefined,
+);
 
-const readIndex: FrameDefinition<ReadIndexRequest> = withCustomCodec<ReadIndexRequest>(
+const readIndex = withFastPath<ReadIndexRequest>(
   defineFrame(18, 'readIndex', { ...envelopeFields, requestId: count }),
-  ({ from, to, term, requestId }) => [18, from, to, term, requestId],
-  (positions) => ({
+  (into, message) => {
+    writeEnvelope(into, message);
+    into.writeUint(message.requestId);
+  },
+  (from) => ({
     kind: 'readIndex',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    requestId: uintAt(positions, 4, 'requestId'),
+    from: from.readNodeId(),
+    to: from.readNodeId(),
+    term: from.readUint(),
+    requestId: from.readUint(),
   }),
 );
 
-const readIndexResult: FrameDefinition<ReadIndexResult> = withCustomCodec<ReadIndexResult>(
+const readIndexResult = withFastPath<ReadIndexResult>(
   defineFrame(19, 'readIndexResult', { ...envelopeFields, requestId: count, readIndex: count }),
-  (given) => [19, given.from, given.to, given.term, given.requestId, given.readIndex],
-  (positions) => ({
+  (into, message) => {
+    writeEnvelope(into, message);
+    into.writeUint(message.requestId);
+    into.writeUint(message.readIndex);
+  },
+  (from) => ({
     kind: 'readIndexResult',
-    from: nodeIdAt(positions, 1, 'from'),
-    to: nodeIdAt(positions, 2, 'to'),
-    term: uintAt(positions, 3, 'term'),
-    requestId: uintAt(positions, 4, 'requestId'),
-    readIndex: uintAt(positions, 5, 'readIndex'),
+    from: from.readNodeId(),
+    to: from.readNodeId(),
+    term: from.readUint(),
+    requestId: from.readUint(),
+    readIndex: from.readUint(),
   }),
 );
 
