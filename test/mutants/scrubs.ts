@@ -6,6 +6,8 @@ const blocks = 'test/storage/leveldb-blocks.test.ts';
 const gate = 'storage/leveldb/compaction-gate.ts';
 const reclaimer = 'storage/leveldb/reclaimer.ts';
 const gateTest = 'test/storage/leveldb-compaction-gate.test.ts';
+const reclaimTest = 'test/storage/leveldb-reclaim.test.ts';
+const merger = 'storage/leveldb/overlap-merger.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
 
 function mutant(
@@ -115,5 +117,41 @@ export const scrubMutants: readonly Mutant[] = [
     'reclaiming uses up the time that deletions get between two views',
     ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests)', '=== true)'],
     ['test/server/store-writer.test.ts', 'is removed before a waiting view is captured'],
+  ),
+  mutant(
+    'SC16',
+    'the compaction of a single key runs during a batch',
+    [reclaimer, 'this.compact(database, key, key)', 'database.compactRange(keyToBuffer(key), keyToBuffer(key))'],
+    [reclaimTest, 'requests a compaction, through the gate, where tables share a single key'],
+  ),
+  mutant(
+    'SC17',
+    'the lookups of a merge open a snapshot outside the gate',
+    [reclaimer, 'this.historyReader.getMany(keys)', 'database.getMany(keys.map(keyToBuffer))'],
+    [reclaimTest, 'lets batches through while it merges'],
+  ),
+  mutant(
+    'SC18',
+    'history that shares a table with its tombstones is never reclaimed',
+    [reclaimer, 'this.historyMemtable.mayHold(key) ? key : afterAllKeys', 'afterAllKeys'],
+    [reclaimTest, 'reclaims history that shares a table with its tombstones'],
+  ),
+  mutant(
+    'SC19',
+    'a pass ends although its merge is incomplete',
+    [reclaimer, 'isMerged ? firstRecentKey : firstKey', 'firstRecentKey'],
+    [reclaimTest, 'requests compactions if a lookup fails'],
+  ),
+  mutant(
+    'SC20',
+    'a low disk waits for a merge',
+    [merger, ' && !host.isCancelled(); polls++', '; polls++'],
+    [reclaimTest, 'stops merging when the disk becomes low'],
+  ),
+  mutant(
+    'SC21',
+    'the store grows without bound while batches outrun a merge',
+    [merger, '- matchedBytes > lagBytesMax)', '- matchedBytes > Infinity)'],
+    ['test/storage/leveldb-overlaps.test.ts', 'gives up once it lags by 64 MiB'],
   ),
 ];

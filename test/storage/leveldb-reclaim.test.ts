@@ -3,12 +3,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { versionKey } from '../../src/kv/records/schema.js';
 import type { ClosableStore, StoreOperation } from '../../src/kv/store.js';
 import { guardStores } from '../../src/server/error-boundary.js';
+import { CompactionGate } from '../../src/storage/leveldb/compaction-gate.js';
 import type { Database } from '../../src/storage/leveldb/database.js';
+import { GatedDatabase } from '../../src/storage/leveldb/gated-database.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 
@@ -17,11 +19,15 @@ let directory: string;
 let store: LevelStore;
 
 beforeEach(async () => {
+  // On a stalled machine, a merge would otherwise time out. This also skips the pauses between compactions.
+  vi.useFakeTimers({ toFake: ['performance'] });
   directory = join(mkdtempSync(join(tmpdir(), 'kvorum-reclaim-')), 'db');
   store = await openLevelStore(directory);
 });
 
 afterEach(async () => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
   await close();
   rmSync(join(directory, '..'), { recursive: true, force: true });
 });
@@ -71,6 +77,85 @@ test('deletions add up over batches', async () => {
   expect(await settledMiB()).toBe(12);
   await remove(keys.slice(24));
   expect(await settledMiB()).toBe(0);
+});
+
+describe('a pass', () => {
+  const put = (key: string, bytes = valueBytes): StoreOperation => ({ type: 'put', key, value: Buffer.alloc(bytes) });
+
+  /** Returns the ranges of the compactions that are requested from now on, without the flushes of the memtable. */
+  function recordRequests(): () => string[][] {
+    const { history } = (store as unknown as { databases: { history: Database } }).databases;
+    const { calls } = vi.spyOn(history, 'compactRange').mock;
+    return () =>
+      calls.map(([start, end]) => [start.toString('latin1'), end.toString('latin1')]).filter(([at]) => at !== '\xff');
+  }
+
+  /** Starts a pass whose lookups call `onLookup` instead of reaching LevelDB. */
+  async function removeWithLookups(onLookup: () => unknown): Promise<void> {
+    const keys = keysOf(40);
+    await fill(keys);
+    // Deletions then sample their sizes with `getSync`.
+    vi.spyOn(GatedDatabase.prototype, 'isSlow', 'get').mockReturnValue(false);
+    vi.spyOn(GatedDatabase.prototype, 'getMany').mockImplementation(async () => (await onLookup(), []));
+    await remove(keys.slice(0, 36));
+  }
+
+  test.each(['before', 'after'])('requests no compaction for old history, written %s the last start', async (when) => {
+    const keys = keysOf(when === 'before' ? 40 : 80);
+    await write(keys.map((key) => put(key)));
+    if (when === 'before') await restart();
+    const requests = recordRequests();
+    await remove(keys.slice(0, 36));
+    expect(await settledMiB()).toBe((keys.length - 36) / 4);
+    expect(requests()).toEqual([]);
+    expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(keys.slice(36));
+  });
+
+  test('lets batches through while it merges, and delays deletions', async () => {
+    const observed: boolean[] = [];
+    await removeWithLookups(async () => {
+      await write([put(versionKey(100, 0), 1), put('L/key', 1)]);
+      observed.push(store.delaysDeletions());
+      vi.restoreAllMocks();
+    });
+    expect(await settledMiB()).toBe(1);
+    expect([observed, store.delaysDeletions()]).toEqual([[true], false]);
+  });
+
+  test('reclaims history that shares a table with its tombstones', async () => {
+    const keys = keysOf(4 * 10);
+    for (let at = 0; at < keys.length; at += 4) {
+      const [first = '', second = '', , last = ''] = keys.slice(at);
+      await write([put(first, mebibyte / 2), put(second, mebibyte / 3), put(last, 1)]);
+      await remove([first, second]);
+    }
+    expect(await settledMiB()).toBe(0);
+  });
+
+  test('requests a compaction, through the gate, where tables share a single key', async () => {
+    const key = versionKey(1, 0);
+    await write([put(key, 9 * mebibyte), put(versionKey(2, 0), 1)]);
+    await restart();
+    const requests = recordRequests();
+    const runCompaction = vi.spyOn(CompactionGate.prototype, 'runCompaction');
+    await remove([key]);
+    expect(await settledMiB()).toBe(0);
+    expect(requests()).toEqual([[key, key]]);
+    // The other call is the flush.
+    expect(runCompaction).toHaveBeenCalledTimes(2);
+  });
+
+  test('requests compactions if a lookup fails', async () => {
+    await removeWithLookups(() => Promise.reject(new Error('IO error')));
+    expect(await settledMiB()).toBe(1);
+  });
+
+  test('stops merging when the disk becomes low', async () => {
+    let lookupCount = 0;
+    await removeWithLookups(() => (lookupCount++, store.reclaimSpace(mebibyte)));
+    expect(await settledMiB()).toBe(1);
+    expect(lookupCount).toBe(1);
+  });
 });
 
 test('a low disk reclaims less than is otherwise worth a compaction', async () => {

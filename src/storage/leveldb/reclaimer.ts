@@ -1,19 +1,35 @@
 // Returns the disk space of deleted records to the file system by triggering LevelDB compactions. On its own,
 // LevelDB frees that space only when it compacts the tables for other reasons, which may never happen for old
-// history. Batches wait for a running compaction (compaction-gate.ts). Reads never do, because
-// `approximateSize` and `compactRange` open no snapshot.
+// history. Where it can, the reclaimer has LevelDB merge tables beside the batches (overlap-merger.ts). Otherwise it
+// requests compactions, for which batches wait (compaction-gate.ts). Reads wait for neither.
 
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
 import type { CompactionGate } from './compaction-gate.js';
 import type { Database } from './database.js';
+import type { GatedDatabase } from './gated-database.js';
+import type { MemtableBoundary } from './memtable-boundary.js';
+import { mergeOverlaps } from './overlap-merger.js';
 
-/** Deleted history that is still on disk. `first` and `last` are the inclusive bounds of its key range. */
+export interface SpaceReclaimerOptions {
+  readonly mainDatabase: Database;
+  readonly historyDatabase: Database;
+  readonly historyReader: Pick<GatedDatabase, 'getMany'>;
+  readonly historyMemtable: MemtableBoundary;
+  readonly gate: CompactionGate;
+}
+
+/** Deleted history that is still on disk. `firstKey` and `lastKey` are the inclusive bounds of its key range. */
 interface GarbageRange {
   readonly recordCount: number;
   readonly bytes: number;
   readonly firstKey: ByteString;
   readonly lastKey: ByteString;
+  /**
+   * The first key that may have been deleted while its record was in LevelDB's memtable. Record and tombstone then
+   * share a table, which need not overlap any other. `afterAllKeys` if there is no such key.
+   */
+  readonly firstRecentKey: ByteString;
 }
 
 /**
@@ -68,6 +84,8 @@ const afterAllKeys = '\xff';
 export class SpaceReclaimer {
   private readonly mainDatabase: Database;
   private readonly historyDatabase: Database;
+  private readonly historyReader: Pick<GatedDatabase, 'getMany'>;
+  private readonly historyMemtable: MemtableBoundary;
   private readonly gate: CompactionGate;
   private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
@@ -86,9 +104,11 @@ export class SpaceReclaimer {
   private isPassRunning = false;
   private endPause: (() => void) | undefined;
 
-  constructor(mainDatabase: Database, historyDatabase: Database, gate: CompactionGate) {
+  constructor({ mainDatabase, historyDatabase, historyReader, historyMemtable, gate }: SpaceReclaimerOptions) {
     this.mainDatabase = mainDatabase;
     this.historyDatabase = historyDatabase;
+    this.historyReader = historyReader;
+    this.historyMemtable = historyMemtable;
     this.gate = gate;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
   }
@@ -124,6 +144,7 @@ export class SpaceReclaimer {
       bytes: this.lastSampledRecordBytes,
       firstKey: key,
       lastKey: key,
+      firstRecentKey: this.historyMemtable.mayHold(key) ? key : afterAllKeys,
     });
   }
 
@@ -171,11 +192,11 @@ export class SpaceReclaimer {
     this.isUrgent = false;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
-      const { firstKey, lastKey } = this.garbage ?? garbage;
+      const range = this.garbage ?? garbage;
       this.garbage = undefined;
       // On a low disk, deletions are what frees space, and so they continue.
-      if (isUrgent) await this.compactInSlices(this.historyDatabase, firstKey, lastKey);
-      else await this.runPass(firstKey, lastKey);
+      if (isUrgent) await this.compactInSlices(this.historyDatabase, range.firstKey, range.lastKey);
+      else await this.runPass(range);
     }
     if (!isUrgent || !this.mayCompactFully) return;
     for (const database of [...this.databasesToCompactFully]) {
@@ -185,11 +206,13 @@ export class SpaceReclaimer {
   }
 
   /** Compacts a range of history while deletions wait, and then gives them the same time to catch up. */
-  private async runPass(first: ByteString, last: ByteString): Promise<void> {
+  private async runPass({ firstKey, lastKey, firstRecentKey }: GarbageRange): Promise<void> {
     const startedMs = performance.now();
     this.isPassRunning = true;
     try {
-      await this.compactInSlices(this.historyDatabase, first, last);
+      const isMerged = firstKey < firstRecentKey && (await this.mergeHistory());
+      const firstKeyLeft = isMerged ? firstRecentKey : firstKey;
+      if (firstKeyLeft <= lastKey) await this.compactInSlices(this.historyDatabase, firstKeyLeft, lastKey);
     } finally {
       this.isPassRunning = false;
     }
@@ -200,18 +223,37 @@ export class SpaceReclaimer {
     });
   }
 
+  /** Returns false if the merge is incomplete, because the disk is low, LevelDB is too busy or a read has failed. */
+  private async mergeHistory(): Promise<boolean> {
+    const database = this.historyDatabase;
+    await this.flushMemtable(database);
+    return await mergeOverlaps({
+      database,
+      getMany: (keys) => this.historyReader.getMany(keys),
+      compactKey: (key) => this.compact(database, key, key),
+      isCancelled: () => this.isUrgent,
+      writtenBytes: () => this.historyMemtable.writtenBytes,
+    }).catch(() => false);
+  }
+
   private async compactInSlices(database: Database, first: ByteString, last: ByteString): Promise<void> {
-    const compact = (start: ByteString, end: ByteString): Promise<void> =>
-      this.gate.runCompaction(() => database.compactRange(keyToBuffer(start), keyToBuffer(end)));
-    // Flush LevelDB's memtable first, by compacting an empty range. The flush must be a separate call, because
-    // LevelDB chooses the levels to compact before it flushes.
-    await compact(afterAllKeys, afterAllKeys);
+    // The flush must be a separate call, because LevelDB chooses the levels to compact before it flushes.
+    await this.flushMemtable(database);
     for (let start = first; ;) {
       const end = await findSliceEnd(database, start, last);
-      await compact(start, end);
+      await this.compact(database, start, end);
       if (end === last) return;
       start = end;
     }
+  }
+
+  /** Every requested compaction starts with a flush, so this one has an empty range. */
+  private flushMemtable(database: Database): Promise<void> {
+    return this.compact(database, afterAllKeys, afterAllKeys);
+  }
+
+  private compact(database: Database, start: ByteString, end: ByteString): Promise<void> {
+    return this.gate.runCompaction(() => database.compactRange(keyToBuffer(start), keyToBuffer(end)));
   }
 
   private async isWorthCompacting({ recordCount, bytes, firstKey, lastKey }: GarbageRange): Promise<boolean> {
@@ -231,6 +273,7 @@ function mergeGarbage(a: GarbageRange | undefined, b: GarbageRange): GarbageRang
     bytes: a.bytes + b.bytes,
     firstKey: a.firstKey < b.firstKey ? a.firstKey : b.firstKey,
     lastKey: a.lastKey > b.lastKey ? a.lastKey : b.lastKey,
+    firstRecentKey: a.firstRecentKey < b.firstRecentKey ? a.firstRecentKey : b.firstRecentKey,
   };
 }
 

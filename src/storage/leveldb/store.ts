@@ -35,6 +35,7 @@ import { HistoryHighWaterMark } from './history-frontier.js';
 import { KnownSpans } from './known-spans.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
 import { totalBytes } from './range-reader.js';
+import { MemtableBoundary } from './memtable-boundary.js';
 import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
@@ -183,6 +184,7 @@ export class LevelStore implements ClosableStore {
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
   private readonly compactionGate = new CompactionGate();
+  private readonly historyMemtable: MemtableBoundary;
   private readonly batches: Batches;
   private isWriting = false;
   private isClosed = false;
@@ -197,13 +199,20 @@ export class LevelStore implements ClosableStore {
     this.databases = databases;
     this.needsRebuild = databases.needsRebuild;
     this.highWaterMark = databases.highWaterMark;
+    this.historyMemtable = new MemtableBoundary(writeBufferBytes.history, this.highWaterMark.key);
     const { main, history } = databases;
     // Known spans are read by point reads, which cannot be trusted in a store that needs a rebuild.
     const knownSpans = this.needsRebuild ? undefined : new KnownSpans();
     this.snapshotSafeDatabases = { main: new GatedDatabase(main, knownSpans), history: new GatedDatabase(history) };
     this.batches = createBatches(databases, knownSpans);
     this.descriptors = descriptors;
-    this.reclaimer = new SpaceReclaimer(main, history, this.compactionGate);
+    this.reclaimer = new SpaceReclaimer({
+      mainDatabase: main,
+      historyDatabase: history,
+      historyReader: this.snapshotSafeDatabases.history,
+      historyMemtable: this.historyMemtable,
+      gate: this.compactionGate,
+    });
     this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
   }
 
@@ -365,12 +374,13 @@ export class LevelStore implements ClosableStore {
     // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, historyDeletions]) each.clear();
     const { main, history } = this.snapshotSafeDatabases;
-    let hasHistory = false;
     let overwritesHistory = false;
-    const writePiece = (): Promise<void> =>
-      this.writeOrReopen('history', () =>
-        overwritesHistory ? this.snapshotSafeDatabases.history.write(piece) : piece.write(),
-      );
+    let lastHistoryKey = '';
+    const writePiece = async (): Promise<void> => {
+      const { bytes } = piece;
+      await this.writeOrReopen('history', () => (overwritesHistory ? history.write(piece) : piece.write()));
+      if (bytes > 0) this.historyMemtable.onWritten(lastHistoryKey, bytes);
+    };
     let count = 0;
     let sliceBeganMs = performance.now();
     for (const operation of operations) {
@@ -394,13 +404,13 @@ export class LevelStore implements ClosableStore {
         this.reclaimer.recordDeletion(operation.key, sampleBytes);
         continue;
       }
-      hasHistory = true;
+      lastHistoryKey = operation.key;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
       if (piece.bytes >= historyWriteChunkBytes) await writePiece();
     }
     await writePiece();
-    if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
+    if (lastHistoryKey !== '') await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     await this.writeOrReopen('main', () => this.snapshotSafeDatabases.main.write(batch));
     await syncDirectoryAsync(this.directory, this.descriptors);
     if (historyDeletions.bytes === 0) return;

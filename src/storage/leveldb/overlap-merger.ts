@@ -1,0 +1,107 @@
+// Makes LevelDB merge the overlapping tables of the history database, without requesting a compaction. Versions are
+// written in key order, so tables overlap only where tombstones lie above the records that they delete.
+//
+// LevelDB compacts a table by itself once enough lookups have searched it in vain and gone on to another table (a seek
+// compaction, `Version::UpdateStats`). So the merger looks up a missing key that both tables cover. Unlike a requested
+// compaction, this one is safe beside a failing write, so batches need not wait for it. See ../README.md.
+
+import { stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { ByteString } from '../../base/bytes.js';
+import { mebibyte } from '../../base/settings.js';
+import type { Database } from './database.js';
+import { findOverlaps, parseTableList, type ListedTable, type TableOverlap } from './table-overlaps.js';
+
+/** The number of levels (`kNumLevels`). */
+const levelCount = 7;
+/** A table is compacted after one lookup per this many of its bytes, but no fewer than `lookupsMin`. */
+const bytesPerLookup = 16_384;
+const lookupsMin = 100;
+
+/** The time between two checks whether a table has been merged. */
+const pollIntervalMs = 10;
+/** The tables are listed again after this many checks, because another compaction may have ended the overlap. */
+const pollsPerTableMax = 100;
+/** LevelDB prefers its other compactions. The merger gives up if they leave it no turn for this long. */
+const mergeTimeoutMs = 10_000;
+/**
+ * Batches can write faster than LevelDB merges. Each merged table, with up to 20 MiB below it, makes up for this much
+ * new history. The merger gives up once it lags by `lagBytesMax`.
+ */
+const bytesPerMergedTable = 8 * mebibyte;
+const lagBytesMax = 64 * mebibyte;
+
+export interface OverlapMergerHost {
+  readonly database: Database;
+  /** Reads through the snapshot gate. */
+  getMany(keys: readonly ByteString[]): Promise<unknown>;
+  /** Requests a compaction of the tables that cover `key`. */
+  compactKey(key: ByteString): Promise<void>;
+  isCancelled(): boolean;
+  /** The bytes of history that batches have written so far. */
+  writtenBytes(): number;
+}
+
+/**
+ * Returns false if it was cancelled or has given up, so that overlaps may remain. The levels are merged from the top,
+ * which gathers the tombstones of a table before that table is rewritten.
+ */
+export async function mergeOverlaps(host: OverlapMergerHost): Promise<boolean> {
+  let deadlineMs = performance.now() + mergeTimeoutMs;
+  let matchedBytes = host.writtenBytes();
+  for (let level = 0; level < levelCount - 1;) {
+    await untilUnlocked(host.database);
+    const overlaps = findOverlaps(parseTableList(host.database.getProperty('leveldb.sstables')), level);
+    if (overlaps.length === 0) level++;
+    for (const overlap of overlaps) {
+      if (host.isCancelled() || performance.now() >= deadlineMs) return false;
+      if (host.writtenBytes() - matchedBytes > lagBytesMax) return false;
+      // The compaction of an earlier table may have included this one.
+      if (await isRemoved(host.database, overlap.table)) continue;
+      if (!(await mergeTable(host, overlap))) break;
+      deadlineMs = performance.now() + mergeTimeoutMs;
+      matchedBytes = Math.min(matchedBytes + bytesPerMergedTable, host.writtenBytes());
+    }
+  }
+  return true;
+}
+
+/** Returns whether the table is gone. LevelDB may first move it down unchanged, one level at a time. */
+async function mergeTable(host: OverlapMergerHost, { table, firstKey, lastKey }: TableOverlap): Promise<boolean> {
+  const lookupCount = Math.max(lookupsMin, Math.ceil(table.bytes / bytesPerLookup));
+  // No history key is a prefix of another, so this key is missing from both tables.
+  const lookups = new Array<ByteString>(lookupCount).fill(`${firstKey}\0`);
+  // Tables that share a single key have no missing key in common.
+  const isSingleKey = firstKey === lastKey;
+  if (isSingleKey) await host.compactKey(firstKey);
+  for (let polls = 0, nextLookupAt = 0; polls < pollsPerTableMax && !host.isCancelled(); polls++) {
+    // LevelDB forgets the effect of the lookups when any table changes first. They are repeated ever more rarely,
+    // because each may block the event loop if it meets the end of the compaction.
+    if (polls === nextLookupAt && !isSingleKey) {
+      nextLookupAt = 2 * polls + 2;
+      await untilUnlocked(host.database);
+      await host.getMany(lookups);
+    }
+    await new Promise((resolve) => setTimeout(resolve, pollIntervalMs).unref());
+    if (await isRemoved(host.database, table)) return true;
+  }
+  return false;
+}
+
+/**
+ * LevelDB holds its mutex while it removes the inputs of a compaction. `getProperty` and `getMany` take that mutex
+ * on the event loop, so `approximateSize` first waits for it on another thread.
+ */
+async function untilUnlocked(database: Database): Promise<void> {
+  await database.approximateSize(Buffer.alloc(1), Buffer.alloc(1));
+}
+
+async function isRemoved({ location }: Database, { number }: ListedTable): Promise<boolean> {
+  try {
+    await stat(join(location, `${String(number).padStart(6, '0')}.ldb`));
+    return false;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true;
+    throw error;
+  }
+}
