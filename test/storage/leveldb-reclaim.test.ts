@@ -79,6 +79,20 @@ test('deletions add up over batches', async () => {
   expect(await settledMiB()).toBe(0);
 });
 
+test('few sizes are sampled directly after a large batch of deletions', async () => {
+  vi.spyOn(GatedDatabase.prototype, 'isSlow', 'get').mockReturnValue(false);
+  const getSync = vi.spyOn(GatedDatabase.prototype, 'getSync');
+  const keys = keysOf(4_096 + 1_000);
+  await remove(keys.slice(0, 4_096));
+  expect(getSync.mock.calls.length).toBeGreaterThan(256);
+  getSync.mockClear();
+  await remove(keys.slice(4_096));
+  expect(getSync).toHaveBeenCalledTimes(19);
+  getSync.mockClear();
+  await remove(keys.slice(0, 100));
+  expect(getSync).toHaveBeenCalledTimes(100);
+});
+
 describe('a pass', () => {
   const put = (key: string, bytes = valueBytes): StoreOperation => ({ type: 'put', key, value: Buffer.alloc(bytes) });
 

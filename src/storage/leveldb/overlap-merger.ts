@@ -12,7 +12,7 @@ import { mebibyte } from '../../base/settings.js';
 import type { Database } from './database.js';
 import { findOverlaps, parseTableList, type ListedTable, type TableOverlap } from './table-overlaps.js';
 
-/** The number of levels (`kNumLevels`). */
+/** LevelDB has a fixed number of levels. */
 const levelCount = 7;
 /** A table is compacted after one lookup per this many of its bytes, but no fewer than `lookupsMin`. */
 const bytesPerLookup = 16_384;

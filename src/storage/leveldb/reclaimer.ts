@@ -59,9 +59,14 @@ const bytesBeforeSamplingMax = mebibyte;
  * every position of a short repeating pattern of sizes.
  */
 const recordsPerSample = 31;
-/** Fewer records are measured while the disk is slow, because the batch waits for each read. */
-const slowDiskRecordsBeforeSamplingMax = 16;
-const slowDiskRecordsPerSample = 257;
+/**
+ * Fewer records are measured while the disk is slow, because the batch waits for each read, and after a batch with
+ * `largeBatchDeletions`, which others like it usually follow. These reads search the newest tables in vain, and a
+ * hundred of them make LevelDB compact such a table early (overlap-merger.ts).
+ */
+const sparseRecordsBeforeSamplingMax = 16;
+const sparseRecordsPerSample = 257;
+const largeBatchDeletions = 4_096;
 
 /**
  * The size limit of one compaction slice. A compaction deletes its input only after writing its output, and
@@ -91,6 +96,7 @@ export class SpaceReclaimer {
   /** Deletions of the batch that is being written. */
   private pendingGarbage: GarbageRange | undefined;
   private lastSampledRecordBytes = 0;
+  private wasLastBatchLarge = false;
   private activeReclaim: Promise<void> | undefined;
   private needsGarbageCheck = false;
   private isUrgent = false;
@@ -129,8 +135,8 @@ export class SpaceReclaimer {
   /** Whether the next call of `recordDeletion` needs the size of its record. */
   needsRecordSizeSample(isDiskSlow: boolean): boolean {
     const { recordCount = 0, bytes = 0 } = this.pendingGarbage ?? {};
-    if (isDiskSlow)
-      return recordCount < slowDiskRecordsBeforeSamplingMax || recordCount % slowDiskRecordsPerSample === 0;
+    if (isDiskSlow || this.wasLastBatchLarge)
+      return recordCount < sparseRecordsBeforeSamplingMax || recordCount % sparseRecordsPerSample === 0;
     return (
       (recordCount < recordsBeforeSamplingMax && bytes < bytesBeforeSamplingMax) || recordCount % recordsPerSample === 0
     );
@@ -155,6 +161,7 @@ export class SpaceReclaimer {
   onDeletionsWritten(): void {
     if (this.pendingGarbage === undefined) return;
     this.garbage = mergeGarbage(this.garbage, this.pendingGarbage);
+    this.wasLastBatchLarge = this.pendingGarbage.recordCount >= largeBatchDeletions;
     this.pendingGarbage = undefined;
     // The main database now has garbage too, because the records that referred to this history were also
     // deleted.
