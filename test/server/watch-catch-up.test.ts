@@ -78,6 +78,17 @@ test('a long replay does not pause on an idle node', () => {
   expectAllSynced(world);
 });
 
+test('a long replay does not pause for writes that ended long before it', () => {
+  const world = withHistory(4_000);
+  const other = world.open({ ...firstOnly, from: 'now' });
+  for (let count = 0; count < 20; count++) write(world);
+  world.time.run(1_000);
+  other.close();
+  world.open(firstOnly);
+  world.bench.store.drain();
+  expect(world.hub.stats).toEqual({ live: 1, behind: 0 });
+});
+
 test('a long replay pauses after writes, and goes on when they stop', () => {
   const world = withHistory(4_000);
   world.open(firstOnly);
@@ -100,7 +111,11 @@ test('a paused replay gains on constant writes, however little time passes', () 
 });
 
 test('a replay may read twice as much as bulk writes add, also between small writes, but never without limit', () => {
-  const pacer = new ReplayPacer({ set: () => ({}) as never, clear: vi.fn(), defer: vi.fn() }, vi.fn());
+  const pacer = new ReplayPacer(
+    { nowMs: () => 0 },
+    { set: () => ({}) as never, clear: vi.fn(), defer: vi.fn() },
+    vi.fn(),
+  );
   const watcher = { usedReplayCredit: -Infinity } as Watcher;
   for (const changes of [3_000, 3_000, Infinity, 3_000]) {
     pacer.onWritten(30, changes);

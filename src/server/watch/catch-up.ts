@@ -6,7 +6,7 @@
 // after a failover a thousand watchers cost little more than one.
 
 import { assert, assertNever } from '../../base/assert.js';
-import type { EventReporter, Timers } from '../../base/env.js';
+import type { Clock, EventReporter, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { subRevisionMax, type HistoryPosition } from '../../kv/records/schema.js';
@@ -19,6 +19,7 @@ import type { UnsyncedState, ResyncState, Watcher } from './watcher.js';
 
 export interface WatchCatchUpOptions {
   readonly stateMachine: Pick<StateMachine, 'revision' | 'recentRevisions' | 'readRevisions' | 'range'>;
+  readonly clock: Clock;
   readonly timers: Timers;
   /** The revision through which synced watchers have received everything. */
   syncedRevision(): Revision;
@@ -65,7 +66,7 @@ export class WatchCatchUp {
 
   constructor(options: WatchCatchUpOptions) {
     this.options = options;
-    this.pacer = new ReplayPacer(options.timers, (watcher) => this.scheduleIfUnsynced(watcher));
+    this.pacer = new ReplayPacer(options.clock, options.timers, (watcher) => this.scheduleIfUnsynced(watcher));
   }
 
   /** Starts catching up the watcher from `deliveryState`. */

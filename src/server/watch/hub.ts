@@ -124,6 +124,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       sharePayload: (cacheKey, bytes, frames) => this.source.getOrEncodePayload(cacheKey, bytes, frames),
       mayRead: () => this.reserveBytes(0),
       stateMachine: options.stateMachine,
+      clock: options.clock,
       timers: options.timers,
       syncedRevision: () => this.syncedRevision,
       deliver: (revisions, recipients) => this.deliverToRecipients(revisions, recipients),

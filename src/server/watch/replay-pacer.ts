@@ -2,23 +2,27 @@
 // take the CPU from them. On an idle node nothing pauses. A watcher may always read twice as many changes as are
 // written, so it catches up under any rate of writes that it could outrun without pauses.
 
-import type { Millis, TimerHandle, Timers } from '../../base/env.js';
+import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { Watcher } from './watcher.js';
 
 /** Each revision written since the previous pause began adds to the next, so a few writes cost a replay little. */
 const pauseMsPerRevision = 2;
 const pauseMsMax = 50;
+/** After this long without a write, the node is idle, and earlier writes cause no pause. */
+const idleAfterMs = 500;
 /** Each written change allows every watcher to read this many. */
 const replayCreditPerChange = 2;
 /** A watcher begins with credit for at least this many changes, so a short replay never pauses. */
 const initialReplayCredit = 2_048;
 
 export class ReplayPacer {
+  private readonly clock: Pick<Clock, 'nowMs'>;
   private readonly timers: Timers;
   private readonly resume: (watcher: Watcher) => void;
   private readonly pausedWatchers = new Set<Watcher>();
   private timer: TimerHandle | undefined;
   private nextPauseMs: Millis = 0;
+  private lastWriteMs: Millis = -Infinity;
   /** The changes that all writes so far have allowed. `Watcher.usedReplayCredit` is on the same scale. */
   private grantedReplayCredit = 0;
   /**
@@ -29,7 +33,8 @@ export class ReplayPacer {
   /** The current pause ends when `grantedReplayCredit` reaches this. */
   private resumeAtReplayCredit = Infinity;
 
-  constructor(timers: Timers, resume: (watcher: Watcher) => void) {
+  constructor(clock: Pick<Clock, 'nowMs'>, timers: Timers, resume: (watcher: Watcher) => void) {
+    this.clock = clock;
     this.timers = timers;
     this.resume = resume;
   }
@@ -44,6 +49,7 @@ export class ReplayPacer {
       Math.max(watcher.usedReplayCredit, this.grantedReplayCredit - this.unusedReplayCreditMax) + changes;
     if (watcher.usedReplayCredit <= this.grantedReplayCredit) return;
     if (this.timer === undefined) {
+      if (this.clock.nowMs() - this.lastWriteMs > idleAfterMs) this.nextPauseMs = 0;
       if (this.nextPauseMs === 0) return this.clearReplayDebt(watcher);
       this.timer = this.timers.set(this.nextPauseMs, () => this.endPause());
       this.nextPauseMs = 0;
@@ -54,6 +60,7 @@ export class ReplayPacer {
 
   /** `changes` is `Infinity` if their number is unknown. */
   onWritten(revisions: number, changes: number): void {
+    if (revisions > 0) this.lastWriteMs = this.clock.nowMs();
     this.nextPauseMs = Math.min(pauseMsMax, this.nextPauseMs + revisions * pauseMsPerRevision);
     const increment = changes === Infinity ? initialReplayCredit : replayCreditPerChange * changes;
     this.grantedReplayCredit += increment;
