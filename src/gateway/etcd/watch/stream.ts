@@ -1,6 +1,7 @@
 // One call of etcd's Watch method: creates and cancels its watches, and reports their progress. Requests are
 // handled one at a time, because clients match `created` responses to their requests by order.
 
+import { exponentialBackoffMs } from '../../../base/backoff.js';
 import type { TimerHandle } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
@@ -62,7 +63,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   /** Set while a progress request is unanswered (etcd#17507): the lowest revision that its response may name. */
   private pendingProgressRevision: Revision | undefined;
   private progressTimer: TimerHandle | undefined;
-  private progressRetryMs = progressRetryMsMin;
+  private progressRetryCount = 0;
   private notifyTimer: TimerHandle | undefined;
   private isProgressDeferred = false;
   private isHalfClosed = false;
@@ -197,7 +198,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     const { timers } = this.context.backend.env;
     if (this.progressTimer !== undefined) timers.clear(this.progressTimer);
     this.progressTimer = undefined;
-    this.progressRetryMs = progressRetryMsMin;
+    this.progressRetryCount = 0;
     this.pendingProgressRevision = this.context.reportedRevision;
     this.respondToProgress();
     if (this.isProgressPending) for (const watcher of this.watchers.values()) watcher.releaseHeldEvents();
@@ -219,8 +220,9 @@ class WatchStream implements WatcherOwner, WatchTransport {
       this.responses.send({ header: this.context.buildHeader(revision), watch_id: noWatchId });
       return;
     }
-    this.progressTimer ??= this.context.backend.env.timers.set(this.progressRetryMs, () => {
-      this.progressRetryMs = Math.min(2 * this.progressRetryMs, progressRetryMsMax);
+    if (this.progressTimer !== undefined) return;
+    const delayMs = exponentialBackoffMs(this.progressRetryCount++, progressRetryMsMin, progressRetryMsMax);
+    this.progressTimer = this.context.backend.env.timers.set(delayMs, () => {
       this.progressTimer = undefined;
       this.respondToProgress();
     });
