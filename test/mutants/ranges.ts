@@ -13,7 +13,7 @@ export const rangeMutants: readonly Mutant[] = [
     id: 'RANGE1',
     name: 'a span that was read while a batch was built outlives that batch',
     test: inStorage('while a batch is built does not outlive the batch'),
-    edits: [{ file: knownSpans, find: "this.isBatchOpen ? 'unknown' : undefined", replace: 'undefined' }],
+    edits: [{ file: knownSpans, find: "hasMissedOperations ? 'unknown' : undefined", replace: 'undefined' }],
   },
   {
     id: 'RANGE2',

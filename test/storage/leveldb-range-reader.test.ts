@@ -147,6 +147,17 @@ describe('a gap of deleted keys', () => {
     }
   });
 
+  test('is learned although a batch is always being built', async () => {
+    const database = createGaps(3);
+    const walks: number[] = [];
+    for (const key of numbered('c/new', 4)) {
+      database.add([put(key), put('c/gone'), remove('c/gone')]);
+      walks.push(await database.walk(under('c/')));
+      database.write();
+    }
+    expect(walks.slice(2)).toEqual([0, 0]);
+  });
+
   test('is learned again after the live key on its edge is deleted', async () => {
     const database = createGaps(300);
     await database.walk(under('a/'));

@@ -22,7 +22,7 @@ interface Entry {
   span: KnownSpan;
   /**
    * The keys after the batch that is being built, if it changes them. They are unknown for a span that was added
-   * after the batch's first operation.
+   * after the first operation of a batch that is not logged.
    */
   nextKeys: ByteString[] | 'unknown' | undefined;
   lastUse: number;
@@ -34,11 +34,28 @@ export const knownSpansMax = 128;
 export const spanBytesMax = 24_576;
 /** The estimated memory of a key, in addition to its bytes. */
 const keyOverheadBytes = 32;
+/**
+ * Under heavy writing, a batch is nearly always being built, and a new span needs the operations that it has missed.
+ * A log of them costs every write a little, so only this many batches after a new span are logged.
+ */
+const loggedBatchesMax = 64;
+const logBytesMax = 8 * 1_048_576;
+/** The log is replayed in one tick, and each put that overflows a span takes microseconds. */
+const replayOverflowsMax = 256;
+
+/** The operations of the batch that is being built, without their values. */
+interface BatchLog {
+  readonly keys: ByteString[];
+  readonly types: StoreOperation['type'][];
+  bytes: number;
+}
 
 export class KnownSpans implements BatchListener {
   /** Disjoint, in ascending order. */
   private entries: Entry[] = [];
   private isBatchOpen = false;
+  private batchLog: BatchLog | undefined;
+  private batchesToLog = 0;
   private useCount = 0;
 
   /** The first span that overlaps the bounds, or the last if `reverse`. */
@@ -54,7 +71,8 @@ export class KnownSpans implements BatchListener {
     const span = narrowSpan(wholeSpan, { start: wholeSpan.start, end: findFittingEnd(wholeSpan) });
     const from = this.firstEndingAfter(span.start);
     const to = this.countStartingBefore(span.end);
-    const added: Entry[] = [{ span, nextKeys: this.isBatchOpen ? 'unknown' : undefined, lastUse: ++this.useCount }];
+    const added = [this.createEntry(span)];
+    this.batchesToLog = loggedBatchesMax;
     const [first, last] = [this.entries[from], this.entries[to - 1]];
     if (first !== undefined && first.span.start < span.start)
       added.unshift(narrowEntry(first, { start: first.span.start, end: span.start }));
@@ -72,21 +90,18 @@ export class KnownSpans implements BatchListener {
   }
 
   onOperationAdded({ type, key }: StoreOperation): void {
-    this.isBatchOpen = true;
+    if (!this.isBatchOpen) this.beginBatch();
+    const log = this.batchLog;
+    if (log !== undefined) {
+      log.keys.push(key);
+      log.types.push(type);
+      log.bytes += key.length + keyOverheadBytes;
+      if (log.bytes > logBytesMax) this.batchLog = undefined;
+    }
     if (this.entries.length === 0) return;
     const index = this.firstEndingAfter(key);
     const entry = this.entries[index];
-    if (entry === undefined || key < entry.span.start || entry.nextKeys === 'unknown') return;
-    const keys = entry.nextKeys ?? [...entry.span.keys];
-    entry.nextKeys = keys;
-    const at = lowerBound(keys, key);
-    const isListed = keys[at] === key;
-    if (type === 'delete' && isListed) keys.splice(at, 1);
-    if (type === 'delete' || isListed) return;
-    keys.splice(at, 0, key);
-    const { start, end } = entry.span;
-    const fittingEnd = findFittingEnd({ start, end, keys });
-    if (fittingEnd !== end) this.entries[index] = narrowEntry(entry, { start, end: fittingEnd });
+    if (entry !== undefined) this.entries[index] = applyToNextKeys(entry, type, key);
   }
 
   onBatchWritten(): void {
@@ -104,7 +119,28 @@ export class KnownSpans implements BatchListener {
 
   onBatchCleared(): void {
     this.isBatchOpen = false;
+    this.batchLog = undefined;
     for (const entry of this.entries) entry.nextKeys = undefined;
+  }
+
+  private beginBatch(): void {
+    this.isBatchOpen = true;
+    if (this.batchesToLog === 0) return;
+    this.batchesToLog--;
+    this.batchLog = { keys: [], types: [], bytes: 0 };
+  }
+
+  private createEntry(span: KnownSpan): Entry {
+    const log = this.batchLog;
+    const hasMissedOperations = this.isBatchOpen && log === undefined;
+    let entry: Entry = { span, nextKeys: hasMissedOperations ? 'unknown' : undefined, lastUse: ++this.useCount };
+    let overflowCount = 0;
+    for (const [at, key] of log?.keys.entries() ?? []) {
+      const next = applyToNextKeys(entry, log?.types[at] as StoreOperation['type'], key);
+      if (next !== entry && ++overflowCount > replayOverflowsMax) return { ...next, nextKeys: 'unknown' };
+      entry = next;
+    }
+    return entry;
   }
 
   private firstEndingAfter(key: ByteString): number {
@@ -119,6 +155,21 @@ export class KnownSpans implements BatchListener {
 /** The sorted keys that lie within the bounds. */
 export function keysWithin(keys: readonly ByteString[], { start, end }: Bounds): ByteString[] {
   return keys.slice(lowerBound(keys, start), lowerBound(keys, end));
+}
+
+/** Returns the entry, or a shorter one if its keys no longer fit. */
+function applyToNextKeys(entry: Entry, type: StoreOperation['type'], key: ByteString): Entry {
+  const { start, end } = entry.span;
+  if (key < start || key >= end || entry.nextKeys === 'unknown') return entry;
+  const keys = entry.nextKeys ?? [...entry.span.keys];
+  entry.nextKeys = keys;
+  const at = lowerBound(keys, key);
+  const isListed = keys[at] === key;
+  if (type === 'delete' && isListed) keys.splice(at, 1);
+  if (type === 'delete' || isListed) return entry;
+  keys.splice(at, 0, key);
+  const fittingEnd = findFittingEnd({ start, end, keys });
+  return fittingEnd === end ? entry : narrowEntry(entry, { start, end: fittingEnd });
 }
 
 /** Where the span must end to stay within `spanBytesMax`. Its first key is always kept. */
