@@ -79,6 +79,10 @@ test('a count equals a scan at its revision, under any writes, flushes, compacti
           if (!bench.isFlushing) bench.startWrite();
         } else if (kind === 'count') {
           if (revision === 0) continue;
+          // The etcd API reads a page before it counts.
+          const pageRevision = Math.max(revision - Number(number % 5 === 1), machine.compactedRevision, 1);
+          const page = { start: keyAt(number + Number(number % 7 === 1)), end, revision: pageRevision, limit: 1 + age };
+          if (number % 2 === 1) bench.range({ ...page, reverse: number % 9 === 1 });
           const counted = bench.startCount(age === 0 ? 0 : revision, start, end);
           checks.push(() => {
             const { records } = bench.range({ start, end, revision, keysOnly: true });
@@ -126,6 +130,16 @@ test.each([
   expect(firstCount).toBeGreaterThanOrEqual(1_000);
   expect(laterCounts).toBeLessThan(300);
   expect(recordsFetched(bench, () => bench.count(1, '', end))).toBe(0);
+});
+
+test('the count after a page reads nothing from the store, and uses no page of another revision', () => {
+  const bench = benchWith(keysFrom(0, 1_000));
+  bench.count();
+  bench.range({ start: keyAt(3), limit: 20 });
+  expect(recordsFetched(bench, () => expect(bench.count(0, keyAt(3))).toBe(997))).toBe(0);
+  expect(bench.count(0, keyAt(1))).toBe(999);
+  bench.run(del(keyAt(4)));
+  expect(bench.count(0, keyAt(3))).toBe(996);
 });
 
 test('many interleaved listings at past revisions keep their counts when memory is short', () => {

@@ -63,4 +63,10 @@ export const rangeMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'RANGE8',
+    name: 'a count uses the keys of a page at another revision',
+    test: { file: 'test/kv/counts.test.ts', name: 'uses no page of another revision' },
+    edits: [{ file: 'kv/counts/count-cache.ts', find: 'page?.revision !== revision', replace: 'page === undefined' }],
+  },
 ];

@@ -1,7 +1,7 @@
 // The count cache: what this node knows about the number of keys in ranges, so that a count need not scan its
 // range (reading/count.ts). It is derived from scans and writes, is never stored, and never affects a result.
 
-import type { ByteString } from '../../base/bytes.js';
+import { lowerBound, type ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import type { Version } from '../records/schema.js';
 import { IntervalCounts, type KeyInterval } from './interval-counts.js';
@@ -18,11 +18,19 @@ const cacheBytesPerKeyInInterval = 8_192;
 const pastRevisionsMax = 256;
 /** A past revision that this many lookups have not used belongs to a listing that has probably ended. */
 const lookupsUntilRevisionIdle = 16 * pastRevisionsMax;
+/** The most keys that are kept of the last page, in intervals. A larger interval is rare. */
+const pageIntervalsMax = 2;
 
 interface PastCounts {
   readonly counts: IntervalCounts;
   /** The value of `lookupCount` at the last use. */
   readonly lookupCountAtLastUse: number;
+}
+
+/** All keys of an interval at a revision, in ascending order. */
+interface PageKeys extends KeyInterval {
+  readonly revision: Revision;
+  readonly keys: readonly ByteString[];
 }
 
 export class CountCache {
@@ -34,6 +42,7 @@ export class CountCache {
   /** Counts at revisions that are too old for the journal, least recently used first. They never change. */
   private readonly pastCounts = new Map<Revision, PastCounts>();
   private lookupCount = 0;
+  private lastPage: PageKeys | undefined;
 
   /** `cacheBytesMax` is the store's total cache budget. 0 disables the cache. */
   constructor(cacheBytesMax: number) {
@@ -79,6 +88,23 @@ export class CountCache {
       if (this.lookupCount - (all[0]?.lookupCountAtLastUse ?? 0) > lookupsUntilRevisionIdle) this.evictPastRevision();
       else all.reduce((a, b) => (a.counts.bytes >= b.counts.bytes ? a : b)).counts.shrink();
     }
+  }
+
+  /**
+   * Keeps the first keys of an ascending page that began at `start`. The etcd API counts the same range next, and
+   * that count would otherwise scan them again, up to the first whole interval.
+   */
+  recordPage(revision: Revision, start: ByteString, records: readonly { readonly key: ByteString }[]): void {
+    if (this.bytesMax === 0 || records.length < this.keysPerIntervalMin) return;
+    const keys = records.slice(0, pageIntervalsMax * this.keysPerIntervalMin).map(({ key }) => key);
+    this.lastPage = { revision, start, end: `${keys.at(-1)}\x00`, keys };
+  }
+
+  /** The number of keys in `span` at the revision, if the last page covers it. */
+  countInLastPage(revision: Revision, span: KeyInterval): number | undefined {
+    const page = this.lastPage;
+    if (page?.revision !== revision || span.start < page.start || span.end > page.end) return undefined;
+    return lowerBound(page.keys, span.end) - lowerBound(page.keys, span.start);
   }
 
   private evictPastRevision(): void {

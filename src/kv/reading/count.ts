@@ -99,7 +99,11 @@ class KeyCounter {
     else this.countSpan(counted, counted.count);
     if (this.uncountedSpan.start >= this.uncountedSpan.end) return this.done(undefined);
     const part = counts.partToScan(this.uncountedSpan);
-    if (isRecent) this.countCurrentSlice(part);
+    const countInPage = cache.countInLastPage(revision, part);
+    if (countInPage !== undefined) {
+      this.countSpan(part, countInPage);
+      this.countRestLater();
+    } else if (isRecent) this.countCurrentSlice(part);
     else this.countPastSlice(part);
   }
 

@@ -47,8 +47,11 @@ export function readPage(
 ): void {
   const page = new RangePageBuilder(source, query);
   scan(source, page.buildScanPlan(throttle), page.visit, (error) => {
-    if (wasCompactedDuringRead(query, error)) readPage(source, query, throttle, done);
-    else done(error, page.toResponse(error));
+    if (wasCompactedDuringRead(query, error)) return readPage(source, query, throttle, done);
+    const response = page.toResponse(error);
+    if (response.more && !query.reverse)
+      source.memtables.countCache.recordPage(response.revision, query.start, response.records);
+    done(error, response);
   });
 }
 
