@@ -128,18 +128,18 @@ export const scrubMutants: readonly Mutant[] = [
     'SC17',
     'the lookups of a merge open a snapshot outside the gate',
     [reclaimer, 'this.historyReader.getMany(keys)', 'database.getMany(keys.map(keyToBuffer))'],
-    [reclaimTest, 'lets batches through while it merges'],
+    [reclaimTest, 'lets batches through while it merges, and delays deletions'],
   ),
   mutant(
     'SC18',
-    'history that shares a table with its tombstones is never reclaimed',
-    [reclaimer, 'this.historyMemtable.mayHold(key) ? key : afterAllKeys', 'afterAllKeys'],
-    [reclaimTest, 'reclaims history that shares a table with its tombstones'],
+    'a merge does not learn of new history',
+    ['storage/leveldb/store.ts', 'this.reclaimer.recordHistoryWrite(piece.bytes);', ''],
+    [reclaimTest, 'requests compactions once new history has outrun the merge'],
   ),
   mutant(
     'SC19',
     'a pass ends although its merge is incomplete',
-    [reclaimer, 'isMerged ? firstRecentKey : firstKey', 'firstRecentKey'],
+    [reclaimer, '}).catch(() => false);', '}).catch(() => true);'],
     [reclaimTest, 'requests compactions if a lookup fails'],
   ),
   mutant(
@@ -152,6 +152,6 @@ export const scrubMutants: readonly Mutant[] = [
     'SC21',
     'the store grows without bound while batches outrun a merge',
     [merger, '- matchedBytes > lagBytesMax)', '- matchedBytes > Infinity)'],
-    ['test/storage/leveldb-overlaps.test.ts', 'gives up once it lags by 64 MiB'],
+    ['test/storage/leveldb-overlaps.test.ts', 'a merge gives up once it lags by 64 MiB'],
   ),
 ];

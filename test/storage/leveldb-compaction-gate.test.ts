@@ -82,10 +82,10 @@ async function holdCompaction(reclaim = reclaimUrgently): Promise<() => void> {
   return release;
 }
 
-/** Waits for the flush and the only slice of the first pass. Polls without timers, because they are fake. */
+/** Waits for the flush of the first pass, which then finds no tables to merge. Polls without timers, because they are fake. */
 async function passEnded(): Promise<void> {
   do await new Promise((resolve) => setImmediate(resolve));
-  while (!calls.startsWith('cCcC'));
+  while (!calls.startsWith('cC'));
 }
 
 test('batches and compactions of both databases alternate', async () => {
@@ -144,7 +144,7 @@ test('deletions are delayed during a pass, and the next pass waits for as long a
   await passEnded();
   reclaimGarbage();
   await vi.advanceTimersByTimeAsync(4_999);
-  expect([calls, store.delaysDeletions()]).toEqual(['cCcC', false]);
+  expect([calls, store.delaysDeletions()]).toEqual(['cC', false]);
   await vi.advanceTimersByTimeAsync(1);
   expect(store.delaysDeletions()).toBe(true);
 });
@@ -158,9 +158,9 @@ test.each(['during', 'after'])('a disk that becomes low %s a pass is reclaimed w
   await passEnded();
   if (when === 'after') reclaimUrgently();
   await vi.advanceTimersByTimeAsync(0);
-  expect(calls).toMatch(/^cCcCc/);
+  expect(calls).toMatch(/^cCc/);
   await store.reclaimer.waitForIdle();
-  expect(calls).toBe('cC'.repeat(6));
+  expect(calls).toBe('cC'.repeat(5));
 });
 
 test('deletions are not delayed while the disk is low', async () => {

@@ -1,4 +1,4 @@
-// What the reclaimer knows about LevelDB's tables and its memtable, and when it gives up merging tables.
+// What the reclaimer knows about LevelDB's tables, and when it gives up merging tables.
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { openDatabase, type Database } from '../../src/storage/leveldb/database.js';
-import { MemtableBoundary } from '../../src/storage/leveldb/memtable-boundary.js';
 import { mergeOverlaps } from '../../src/storage/leveldb/overlap-merger.js';
 import { findOverlaps, parseTableList, type ListedTable } from '../../src/storage/leveldb/table-overlaps.js';
 
@@ -47,24 +46,12 @@ test.each([
   expect(overlaps.map(({ firstKey, lastKey }) => firstKey + lastKey).join(' ')).toBe(expected);
 });
 
-test('a key has left the memtable only after a whole write buffer has followed it', () => {
-  const boundary = new MemtableBoundary(100, 'a');
-  const heldKeys = (): string => [...'abcde'].filter((key) => boundary.mayHold(key)).join('');
-  boundary.onWritten('b', 500);
-  boundary.onWritten('c', 100);
-  expect(heldKeys()).toBe('bcde');
-  boundary.onWritten('d', 1);
-  expect(heldKeys()).toBe('cde');
-  boundary.onWritten('e', 100);
-  expect([heldKeys(), boundary.writtenBytes]).toEqual(['cde', 701]);
-});
-
-test.for([
-  { name: 'keeps up with 8 MiB per table', mibPerTable: () => 8, result: [true, 0] },
-  { name: 'gives up once it lags by 64 MiB', mibPerTable: () => 24, result: [false, 7] },
-  { name: 'saves nothing up in quiet times', mibPerTable: (left: number) => (left > 4 ? 0 : 80), result: [false, 3] },
-  { name: 'gives up after 10 s without a merged table', mibPerTable: () => 0, isStuck: true, result: [false, 12] },
-])('a merge $name', async ({ mibPerTable, isStuck = false, result }, { onTestFinished }) => {
+test.for<[string, { mibPerTable(tablesLeft: number): number; isStuck?: boolean; result: [boolean, number] }]>([
+  ['keeps up with 8 MiB per table', { mibPerTable: () => 8, result: [true, 0] }],
+  ['gives up once it lags by 64 MiB', { mibPerTable: () => 24, result: [false, 7] }],
+  ['saves nothing up in quiet times', { mibPerTable: (left: number) => (left > 4 ? 0 : 80), result: [false, 3] }],
+  ['gives up after 10 s without a merged table', { mibPerTable: () => 0, isStuck: true, result: [false, 12] }],
+])('a merge %s', async ([, { mibPerTable, isStuck = false, result }], { onTestFinished }) => {
   const location = mkdtempSync(join(tmpdir(), 'kvorum-overlaps-'));
   vi.useFakeTimers({ toFake: ['performance'] });
   onTestFinished(() => (vi.useRealTimers(), rmSync(location, { recursive: true })));

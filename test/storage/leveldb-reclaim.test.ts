@@ -114,16 +114,19 @@ describe('a pass', () => {
     await remove(keys.slice(0, 36));
   }
 
-  test.each(['before', 'after'])('requests no compaction for old history, written %s the last start', async (when) => {
-    const keys = keysOf(when === 'before' ? 40 : 80);
-    await write(keys.map((key) => put(key)));
-    if (when === 'before') await restart();
-    const requests = recordRequests();
-    await remove(keys.slice(0, 36));
-    expect(await settledMiB()).toBe((keys.length - 36) / 4);
-    expect(requests()).toEqual([]);
-    expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(keys.slice(36));
-  });
+  test.each(['before', 'after'])(
+    'requests no compaction for history that was written %s the last start',
+    async (when) => {
+      const keys = keysOf(40);
+      await write(keys.map((key) => put(key)));
+      if (when === 'before') await restart();
+      const requests = recordRequests();
+      await remove(keys.slice(0, 36));
+      expect(await settledMiB()).toBe(1);
+      expect(requests()).toEqual([]);
+      expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(keys.slice(36));
+    },
+  );
 
   test('lets batches through while it merges, and delays deletions', async () => {
     const observed: boolean[] = [];
@@ -136,14 +139,24 @@ describe('a pass', () => {
     expect([observed, store.delaysDeletions()]).toEqual([[true], false]);
   });
 
-  test('reclaims history that shares a table with its tombstones', async () => {
-    const keys = keysOf(4 * 10);
-    for (let at = 0; at < keys.length; at += 4) {
-      const [first = '', second = '', , last = ''] = keys.slice(at);
-      await write([put(first, mebibyte / 2), put(second, mebibyte / 3), put(last, 1)]);
-      await remove([first, second]);
-    }
+  test('reclaims history that is still in the memtable', async () => {
+    const keys = keysOf(40);
+    await write(keys.map((key) => put(key)));
+    await remove(keys);
     expect(await settledMiB()).toBe(0);
+  });
+
+  test('requests compactions once new history has outrun the merge', async () => {
+    const requests = vi.spyOn(CompactionGate.prototype, 'runCompaction');
+    await removeWithLookups(async () => {
+      // This is the limit of the lag and the credit for one table, so the next byte exceeds it.
+      store.reclaimer.recordHistoryWrite((64 + 8) * mebibyte);
+      await write([put(versionKey(100, 0), 1)]);
+      // The first lookup had no effect, and the next ones reach LevelDB.
+      vi.mocked(GatedDatabase.prototype.getMany).mockRestore();
+    });
+    expect(await settledMiB()).toBe(1);
+    expect(requests.mock.calls.length).toBeGreaterThan(1);
   });
 
   test('requests a compaction, through the gate, where tables share a single key', async () => {

@@ -8,14 +8,12 @@ import { mebibyte } from '../../base/settings.js';
 import type { CompactionGate } from './compaction-gate.js';
 import type { Database } from './database.js';
 import type { GatedDatabase } from './gated-database.js';
-import type { MemtableBoundary } from './memtable-boundary.js';
 import { mergeOverlaps } from './overlap-merger.js';
 
 export interface SpaceReclaimerOptions {
   readonly mainDatabase: Database;
   readonly historyDatabase: Database;
   readonly historyReader: Pick<GatedDatabase, 'getMany'>;
-  readonly historyMemtable: MemtableBoundary;
   readonly gate: CompactionGate;
 }
 
@@ -25,11 +23,6 @@ interface GarbageRange {
   readonly bytes: number;
   readonly firstKey: ByteString;
   readonly lastKey: ByteString;
-  /**
-   * The first key that may have been deleted while its record was in LevelDB's memtable. Record and tombstone then
-   * share a table, which need not overlap any other. `afterAllKeys` if there is no such key.
-   */
-  readonly firstRecentKey: ByteString;
 }
 
 /**
@@ -90,13 +83,13 @@ export class SpaceReclaimer {
   private readonly mainDatabase: Database;
   private readonly historyDatabase: Database;
   private readonly historyReader: Pick<GatedDatabase, 'getMany'>;
-  private readonly historyMemtable: MemtableBoundary;
   private readonly gate: CompactionGate;
   private garbage: GarbageRange | undefined;
   /** Deletions of the batch that is being written. */
   private pendingGarbage: GarbageRange | undefined;
   private lastSampledRecordBytes = 0;
   private wasLastBatchLarge = false;
+  private writtenHistoryBytes = 0;
   private activeReclaim: Promise<void> | undefined;
   private needsGarbageCheck = false;
   private isUrgent = false;
@@ -110,11 +103,10 @@ export class SpaceReclaimer {
   private isPassRunning = false;
   private endPause: (() => void) | undefined;
 
-  constructor({ mainDatabase, historyDatabase, historyReader, historyMemtable, gate }: SpaceReclaimerOptions) {
+  constructor({ mainDatabase, historyDatabase, historyReader, gate }: SpaceReclaimerOptions) {
     this.mainDatabase = mainDatabase;
     this.historyDatabase = historyDatabase;
     this.historyReader = historyReader;
-    this.historyMemtable = historyMemtable;
     this.gate = gate;
     this.databasesToCompactFully = new Set([this.historyDatabase, this.mainDatabase]);
   }
@@ -130,6 +122,11 @@ export class SpaceReclaimer {
   /** Whether a compaction is running, or deleted history waits for one. */
   get isReclaiming(): boolean {
     return this.activeReclaim !== undefined || this.garbage !== undefined;
+  }
+
+  /** Records new history, with which a merge must keep up. */
+  recordHistoryWrite(bytes: number): void {
+    this.writtenHistoryBytes += bytes;
   }
 
   /** Whether the next call of `recordDeletion` needs the size of its record. */
@@ -150,7 +147,6 @@ export class SpaceReclaimer {
       bytes: this.lastSampledRecordBytes,
       firstKey: key,
       lastKey: key,
-      firstRecentKey: this.historyMemtable.mayHold(key) ? key : afterAllKeys,
     });
   }
 
@@ -199,11 +195,11 @@ export class SpaceReclaimer {
     this.isUrgent = false;
     if (garbage !== undefined && (isUrgent || (await this.isWorthCompacting(garbage)))) {
       // More records may have been deleted while `isWorthCompacting` ran.
-      const range = this.garbage ?? garbage;
+      const { firstKey, lastKey } = this.garbage ?? garbage;
       this.garbage = undefined;
       // On a low disk, deletions are what frees space, and so they continue.
-      if (isUrgent) await this.compactInSlices(this.historyDatabase, range.firstKey, range.lastKey);
-      else await this.runPass(range);
+      if (isUrgent) await this.compactInSlices(this.historyDatabase, firstKey, lastKey);
+      else await this.runPass(firstKey, lastKey);
     }
     if (!isUrgent || !this.mayCompactFully) return;
     for (const database of [...this.databasesToCompactFully]) {
@@ -213,13 +209,11 @@ export class SpaceReclaimer {
   }
 
   /** Compacts a range of history while deletions wait, and then gives them the same time to catch up. */
-  private async runPass({ firstKey, lastKey, firstRecentKey }: GarbageRange): Promise<void> {
+  private async runPass(first: ByteString, last: ByteString): Promise<void> {
     const startedMs = performance.now();
     this.isPassRunning = true;
     try {
-      const isMerged = firstKey < firstRecentKey && (await this.mergeHistory());
-      const firstKeyLeft = isMerged ? firstRecentKey : firstKey;
-      if (firstKeyLeft <= lastKey) await this.compactInSlices(this.historyDatabase, firstKeyLeft, lastKey);
+      if (!(await this.mergeHistory())) await this.compactInSlices(this.historyDatabase, first, last);
     } finally {
       this.isPassRunning = false;
     }
@@ -239,7 +233,7 @@ export class SpaceReclaimer {
       getMany: (keys) => this.historyReader.getMany(keys),
       compactKey: (key) => this.compact(database, key, key),
       isCancelled: () => this.isUrgent,
-      writtenBytes: () => this.historyMemtable.writtenBytes,
+      writtenBytes: () => this.writtenHistoryBytes,
     }).catch(() => false);
   }
 
@@ -280,7 +274,6 @@ function mergeGarbage(a: GarbageRange | undefined, b: GarbageRange): GarbageRang
     bytes: a.bytes + b.bytes,
     firstKey: a.firstKey < b.firstKey ? a.firstKey : b.firstKey,
     lastKey: a.lastKey > b.lastKey ? a.lastKey : b.lastKey,
-    firstRecentKey: a.firstRecentKey < b.firstRecentKey ? a.firstRecentKey : b.firstRecentKey,
   };
 }
 

@@ -35,7 +35,6 @@ import { HistoryHighWaterMark } from './history-frontier.js';
 import { KnownSpans } from './known-spans.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
 import { totalBytes } from './range-reader.js';
-import { MemtableBoundary } from './memtable-boundary.js';
 import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
@@ -184,7 +183,6 @@ export class LevelStore implements ClosableStore {
   private readonly highWaterMark: HistoryHighWaterMark;
   private readonly descriptors: DescriptorReserve;
   private readonly compactionGate = new CompactionGate();
-  private readonly historyMemtable: MemtableBoundary;
   private readonly batches: Batches;
   private isWriting = false;
   private isClosed = false;
@@ -199,7 +197,6 @@ export class LevelStore implements ClosableStore {
     this.databases = databases;
     this.needsRebuild = databases.needsRebuild;
     this.highWaterMark = databases.highWaterMark;
-    this.historyMemtable = new MemtableBoundary(writeBufferBytes.history, this.highWaterMark.key);
     const { main, history } = databases;
     // Known spans are read by point reads, which cannot be trusted in a store that needs a rebuild.
     const knownSpans = this.needsRebuild ? undefined : new KnownSpans();
@@ -210,7 +207,6 @@ export class LevelStore implements ClosableStore {
       mainDatabase: main,
       historyDatabase: history,
       historyReader: this.snapshotSafeDatabases.history,
-      historyMemtable: this.historyMemtable,
       gate: this.compactionGate,
     });
     this.measureTimer = setInterval(() => void this.measureBytesOnDisk(), sizeMeasureIntervalMs).unref();
@@ -374,12 +370,11 @@ export class LevelStore implements ClosableStore {
     // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, historyDeletions]) each.clear();
     const { main, history } = this.snapshotSafeDatabases;
+    let hasHistory = false;
     let overwritesHistory = false;
-    let lastHistoryKey = '';
     const writePiece = async (): Promise<void> => {
-      const { bytes } = piece;
+      this.reclaimer.recordHistoryWrite(piece.bytes);
       await this.writeOrReopen('history', () => (overwritesHistory ? history.write(piece) : piece.write()));
-      if (bytes > 0) this.historyMemtable.onWritten(lastHistoryKey, bytes);
     };
     let count = 0;
     let sliceBeganMs = performance.now();
@@ -404,13 +399,13 @@ export class LevelStore implements ClosableStore {
         this.reclaimer.recordDeletion(operation.key, sampleBytes);
         continue;
       }
-      lastHistoryKey = operation.key;
+      hasHistory = true;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
       if (piece.bytes >= historyWriteChunkBytes) await writePiece();
     }
     await writePiece();
-    if (lastHistoryKey !== '') await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
+    if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);
     await this.writeOrReopen('main', () => this.snapshotSafeDatabases.main.write(batch));
     await syncDirectoryAsync(this.directory, this.descriptors);
     if (historyDeletions.bytes === 0) return;
