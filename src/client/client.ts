@@ -72,7 +72,13 @@ import type {
 } from './options.js';
 import { MembersClient } from './members/members.js';
 import { PagedRange } from './range.js';
-import { buildGetAtRevision, buildGet, readFieldsAtRevision, buildReadFields } from './read-requests.js';
+import {
+  buildGetAtRevision,
+  buildGet,
+  readFieldsAtRevision,
+  buildReadFields,
+  checkGetOptions,
+} from './read-requests.js';
 import { Recipes } from './recipes/recipes.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './recipes/types.js';
 import { requireLeaderAddress, readStatus } from './status.js';
@@ -189,14 +195,14 @@ export class KvorumClient implements Kvorum {
   }
 
   async get(key: BytesLike, options: ReadOptions = check.noOptions): Promise<Entry | undefined> {
-    const given = check.checkOptions(options, 'get');
+    const given = checkGetOptions(options, 'get');
     const request = buildGet(check.checkKey(key), given);
     const { record } = responseOrThrow(await this.#call<'get'>(request, given), request);
     return record === undefined ? undefined : new Entry(record);
   }
 
   async getWithRevision(key: BytesLike, options: ReadOptions = check.noOptions): Promise<GetResult> {
-    const given = check.checkOptions(options, 'getWithRevision');
+    const given = checkGetOptions(options, 'getWithRevision');
     const request = buildGet(check.checkKey(key), given);
     const { record, revision } = await this.#callOrThrow<'get'>(request, given);
     return { entry: record === undefined ? undefined : new Entry(record), revision };

@@ -4,7 +4,34 @@ import type { ByteString } from '../base/bytes.js';
 import type { Revision } from '../kv/commands.js';
 import * as check from './arguments.js';
 import type { EngineGet, ReadFrom } from './engine/requests.js';
-import type { ReadOptions } from './options.js';
+import { optionNames, type ReadOptions } from './options.js';
+
+/**
+ * Like `checkOptions`, for the options of a get. The general check reads and stores each field by a computed name,
+ * which V8 cannot optimize. It still handles every unusual argument, and reports every error.
+ */
+export function checkGetOptions(options: ReadOptions, call: 'get' | 'getWithRevision'): ReadOptions {
+  try {
+    if (listsOnlyGetOptions(options)) {
+      const { consistency, revision, minRevision, readFrom, timeoutMs, signal } = options;
+      return { consistency, revision, minRevision, readFrom, timeoutMs, signal } satisfies Required<ReadOptions>;
+    }
+  } catch {
+    // A getter or a proxy has thrown. The general check names the field.
+  }
+  return check.checkOptions(options, call);
+}
+
+/** Whether this is an object with at least one enumerable field, and each is an option of a get. */
+function listsOnlyGetOptions(options: unknown): boolean {
+  if (typeof options !== 'object' || Array.isArray(options) || ArrayBuffer.isView(options)) return false;
+  let hasField = false;
+  for (const name in options) {
+    if (!optionNames.get.includes(name)) return false;
+    hasField = true;
+  }
+  return hasField;
+}
 
 /** Builds a get request. It does not use `buildReadFields`, to save an allocation on this hot path. */
 export function buildGet(key: ByteString, options: ReadOptions): EngineGet {

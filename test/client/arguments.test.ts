@@ -421,6 +421,26 @@ test('an option is read once: what was checked is what is used', async () => {
   await expect(kv.put('k', 'w', new Inheriting())).rejects.toMatchObject({ code: 'CONFLICT' });
 });
 
+test('the options of a get are read once, also if they are inherited, and a getter that throws is named', async () => {
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  const kv = cluster.client();
+  const { revision } = await kv.put('k', 'old');
+  await kv.put('k', 'new');
+  let reads = 0;
+  class Inheriting {
+    readonly timeoutMs = 1_000;
+    get revision(): number {
+      return revision + reads++;
+    }
+  }
+  expect([(await kv.get('k', new Inheriting()))?.text(), reads]).toEqual(['old', 1]);
+  const broken = Object.defineProperty({ timeoutMs: 1_000 }, 'minRevision', { get: throwing });
+  await expect(kv.get('k', broken)).rejects.toThrow('minRevision cannot be read');
+  await expect(kv.get('k', { timeoutMs: 1_000, revison: 1 } as never)).rejects.toThrow(
+    'revison is not an option of get',
+  );
+});
+
 test('bytes of every realm and kind are stored as they are at the call', async () => {
   await using cluster = await testCluster({ nodes: 1, seed: 1 });
   const kv = cluster.client();
