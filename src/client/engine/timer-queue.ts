@@ -1,6 +1,7 @@
-// Multiplexes the client's many deadlines onto one timer. Each item knows its index in a binary heap, so a
-// completed request is removed immediately and retains no memory. Items due at the same time fire in an order
-// that depends only on the sequence of calls.
+// Multiplexes the client's many deadlines onto one timer, with a binary heap. Almost every item is removed long
+// before it is due, and usually the oldest first, which is the worst case for a heap. So removing an item only
+// empties its slot, which frees the item's memory at once, and the heap is rebuilt when most slots are empty.
+// Items due at the same time fire in an order that depends only on the sequence of calls.
 
 import type { Clock, TimerHandle, Timers } from '../../base/env.js';
 import { timeoutMsMax } from '../../wire/limits.js';
@@ -15,11 +16,16 @@ export interface TimerItem {
   onDue(nowMs: number): void;
 }
 
+/** The heap is rebuilt when its empty slots outnumber its items by more than this. */
+const emptySlotsSlack = 32;
+
 export class TimerQueue<Item extends TimerItem = TimerItem> {
   private readonly clock: Clock;
   private readonly timers: Timers;
-  /** A binary heap by `atMs`: no item is due before its parent. */
-  private readonly heap: Item[] = [];
+  // Parallel arrays that form a binary heap: no slot is due before its parent. An empty slot keeps its time.
+  private readonly slotItems: (Item | undefined)[] = [];
+  private readonly slotTimesMs: number[] = [];
+  private itemCount = 0;
   private timer: TimerHandle = undefined;
   /** When `timer` fires; Infinity without one. Never later than the first item is due. */
   private armedForMs = Infinity;
@@ -33,15 +39,14 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
   }
 
   get size(): number {
-    return this.heap.length;
+    return this.itemCount;
   }
 
   /** Queues an item that is not queued. */
   add(item: Item): void {
     if (this.isClosed) return;
-    item.heapIndex = this.heap.length;
-    this.heap.push(item);
-    this.siftUp(item.heapIndex);
+    this.itemCount++;
+    this.siftUp(this.slotItems.length, item);
     if (item.atMs < this.armedForMs) this.arm();
   }
 
@@ -50,24 +55,20 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
     const index = item.heapIndex;
     if (index < 0) return;
     item.heapIndex = -1;
-    const last = this.heap.pop();
-    if (last === undefined || last === item) return;
-    this.heap[index] = last;
-    last.heapIndex = index;
-    this.siftUp(index);
-    this.siftDown(last.heapIndex);
+    this.slotItems[index] = undefined;
+    this.itemCount--;
+    if (this.slotItems.length > 2 * this.itemCount + emptySlotsSlack) this.rebuild();
   }
 
   /** All items, in no order. */
   items(): readonly Item[] {
-    return [...this.heap];
+    return this.slotItems.filter((item) => item !== undefined);
   }
 
   /** Drops all items and the timer. Items added later never fire and do not keep the process alive. */
   close(): void {
     this.isClosed = true;
-    for (const item of this.heap) item.heapIndex = -1;
-    this.heap.length = 0;
+    for (const item of this.items()) this.remove(item);
     this.disarm();
   }
 
@@ -86,7 +87,7 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
     this.isFiring = false;
     this.armedForMs = Infinity;
     const now = this.clock.nowMs();
-    for (let first = this.heap[0]; first !== undefined && first.atMs <= now; first = this.heap[0]) {
+    for (let first = this.findFirst(); first !== undefined && first.atMs <= now; first = this.findFirst()) {
       this.remove(first);
       first.onDue(now);
     }
@@ -94,7 +95,7 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
   }
 
   private arm(): void {
-    const first = this.heap[0];
+    const first = this.findFirst();
     if (first === undefined || this.isFiring || first.atMs >= this.armedForMs) return;
     this.disarm();
     const delayMs = Math.ceil(first.atMs - this.clock.nowMs());
@@ -109,39 +110,55 @@ export class TimerQueue<Item extends TimerItem = TimerItem> {
     this.armedForMs = Infinity;
   }
 
-  private siftUp(from: number): void {
-    const heap = this.heap;
-    const item = heap[from] as Item;
-    let index = from;
-    while (index > 0) {
-      const parentIndex = (index - 1) >> 1;
-      const parent = heap[parentIndex] as Item;
-      if (parent.atMs <= item.atMs) break;
-      heap[index] = parent;
-      parent.heapIndex = index;
-      index = parentIndex;
+  /** The item that is due first. Drops the empty slots before it. */
+  private findFirst(): Item | undefined {
+    const { slotItems, slotTimesMs } = this;
+    while (slotItems.length > 0 && slotItems[0] === undefined) {
+      const last = slotItems.pop();
+      const atMs = slotTimesMs.pop() as number;
+      if (slotItems.length > 0) this.siftDown(0, last, atMs);
     }
-    heap[index] = item;
-    item.heapIndex = index;
+    return slotItems[0];
   }
 
-  private siftDown(from: number): void {
-    const heap = this.heap;
-    const item = heap[from] as Item;
+  /** Inserts the items again, in place. Items that were added in the order of their times need no sifting. */
+  private rebuild(): void {
+    let count = 0;
+    for (const item of this.slotItems) if (item !== undefined) this.siftUp(count++, item);
+    this.slotItems.length = count;
+    this.slotTimesMs.length = count;
+  }
+
+  /** Places the item at `from`, or above it. */
+  private siftUp(from: number, item: Item): void {
+    const { slotItems, slotTimesMs } = this;
     let index = from;
-    for (;;) {
-      let childIndex = 2 * index + 1;
-      if (childIndex >= heap.length) break;
-      const right = heap[childIndex + 1];
-      if (right !== undefined && right.atMs < (heap[childIndex] as Item).atMs) childIndex++;
-      const child = heap[childIndex] as Item;
-      if (child.atMs >= item.atMs) break;
-      heap[index] = child;
-      child.heapIndex = index;
-      index = childIndex;
+    while (index > 0) {
+      const parent = (index - 1) >> 1;
+      if ((slotTimesMs[parent] as number) <= item.atMs) break;
+      this.place(index, slotItems[parent], slotTimesMs[parent] as number);
+      index = parent;
     }
-    heap[index] = item;
-    item.heapIndex = index;
+    this.place(index, item, item.atMs);
+  }
+
+  /** Places the slot's contents at `from`, or below it. */
+  private siftDown(from: number, item: Item | undefined, atMs: number): void {
+    const { slotItems, slotTimesMs } = this;
+    let index = from;
+    for (let child = 2 * index + 1; child < slotItems.length; child = 2 * index + 1) {
+      if ((slotTimesMs[child + 1] ?? Infinity) < (slotTimesMs[child] as number)) child++;
+      if ((slotTimesMs[child] as number) >= atMs) break;
+      this.place(index, slotItems[child], slotTimesMs[child] as number);
+      index = child;
+    }
+    this.place(index, item, atMs);
+  }
+
+  private place(index: number, item: Item | undefined, atMs: number): void {
+    this.slotItems[index] = item;
+    this.slotTimesMs[index] = atMs;
+    if (item !== undefined) item.heapIndex = index;
   }
 }
 
