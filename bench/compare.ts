@@ -1,21 +1,24 @@
 // npm run bench:run -- compare: measures the cost of a change. Alternates load between a cluster of an
 // earlier commit and one of this tree, and compares their CPU time per request and median latency. It also
-// compares the earlier commit with itself: differences within that range are noise.
+// compares the earlier commit with itself: differences within that range are noise or warm-up.
 //
-//   npm run bench:run -- compare [COMMIT] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
+//   npm run bench:run -- compare [COMMIT | DIRECTORY] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
 //
-// Without a commit, only this tree is measured, and the ratios between its workloads are compared with
+// A directory must hold a built tree, and saves the time to check out and build a commit.
+//
+// Without either, only this tree is measured, and the ratios between its workloads are compared with
 // baseline.json. `--keep` updates that file. Absolute rates and times are never saved, because they depend on
 // the machine.
 
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { Workload } from '../src/cli/bench/load.js';
 import { integerListParser, integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import { cleanUpAll } from '../test/e2e/processes.js';
 import { checkOut, startBuild } from './builds.js';
-import { compareWithBaseline, median, type BaselineComparison } from './ratios.js';
+import { compareRunByRun, median, type BaselineComparison } from './ratios.js';
 import type { Stats } from './systems.js';
 
 type Measure = (workload: Workload) => Promise<Stats>;
@@ -53,22 +56,31 @@ async function prepared(build: string): Promise<Measure> {
   return measure;
 }
 
-/** Alternates earlier, current, earlier, …, earlier, so that background load affects both builds equally. */
+function findOrBuild(commitOrDirectory: string): string {
+  if (existsSync(join(commitOrDirectory, 'dist/client/index.js'))) return commitOrDirectory;
+  console.error(`building ${commitOrDirectory}`);
+  return checkOut(commitOrDirectory);
+}
+
+/**
+ * Each round runs both builds, which take turns to go first, so that background load affects them equally. Only the
+ * runs of one round are compared, because a cluster changes with every run: gets, for example, fill its caches.
+ */
 async function compare(commit: string): Promise<string[]> {
-  console.error(`building ${commit}`);
-  const [measureEarlier, measureNow] = [await prepared(checkOut(commit)), await prepared('.')];
+  const [measureEarlier, measureNow] = [await prepared(findOrBuild(commit)), await prepared('.')];
   const rows: string[][] = [];
   for (const workload of workloads) {
     console.error(nameOf(workload));
-    const before = [await measureEarlier(workload)];
+    const before: Stats[] = [];
     const now: Stats[] = [];
     for (let round = 1; round <= rounds; round++) {
-      now.push(await measureNow(workload));
+      if (round % 2 === 0) now.push(await measureNow(workload));
       before.push(await measureEarlier(workload));
+      if (round % 2 === 1) now.push(await measureNow(workload));
     }
     const beside = (field: keyof Stats): BaselineComparison => {
       const of = (stats: Stats): number => stats[field];
-      return compareWithBaseline(before.map(of), now.map(of));
+      return compareRunByRun(before.map(of), now.map(of));
     };
     const p50 = median(beside('p50Ms').ratios).toFixed(2);
     rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50]);
@@ -79,7 +91,7 @@ async function compare(commit: string): Promise<string[]> {
 
 function cells({ ratios, own }: BaselineComparison): string[] {
   const numbers = [median(ratios), Math.min(...ratios), Math.max(...ratios), Math.min(...own), Math.max(...own)];
-  return numbers.map((number) => number.toFixed(2));
+  return numbers.map((number) => (Number.isFinite(number) ? number.toFixed(2) : '-'));
 }
 
 /** Reports each workload as a ratio to the first. */

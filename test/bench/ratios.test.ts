@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { drawRatios } from '../../bench/plot.js';
 import {
+  compareRunByRun,
   compareWithBaseline,
   divideEstimates,
   estimateMedian,
@@ -70,4 +71,10 @@ test('errors of 3% and 4% give a quotient an error of 5%', () => {
   expect(value).toBe(2);
   expect(low).toBeCloseTo(around(2, 0.05).low, 6);
   expect(high).toBeCloseTo(around(2, 0.05).high, 6);
+});
+
+test('two equal builds that get cheaper with every run are equal when compared run by run', () => {
+  const costs = [40, 20, 10];
+  expect(compareRunByRun(costs, costs)).toEqual({ ratios: [1, 1, 1], own: [0.5, 0.5] });
+  expect(compareRunByRun(costs, [20, 30, 10]).ratios).toEqual([0.5, 1.5, 1]);
 });
