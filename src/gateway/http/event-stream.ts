@@ -6,9 +6,11 @@ import { assertNever, assertDefined } from '../../base/assert.js';
 import type { Clock } from '../../base/env.js';
 import type { KvorumError } from '../../base/errors.js';
 import type { ApiRequest } from '../../base/http.js';
+import { createObjectCache } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
 import type { WatchEvent } from '../backend.js';
 import { readHeader } from './headers.js';
+import { writeJson, writeJsonBytes, type JsonOutput } from './json-writer.js';
 import { toProblem, type ProblemDetails } from './problem.js';
 import { eventToJson, recordToJson, type Reply } from './reply.js';
 import { watchStalledError, type WatchEventBatch } from './watch-queue.js';
@@ -46,15 +48,16 @@ export function acceptsOnlyEvents({ method, headers }: ApiRequest): boolean {
  * 200. The stream has no `id`, so the caller keeps its position.
  */
 export function errorEventReply(problem: ProblemDetails): Reply {
-  return { status: 200, headers: { ...streamHeaders }, body: formatEvent('error', undefined, problem, true) };
+  const body = writeJson((output) => writeEvent(output, 'error', undefined, problem, true), escapeLineBreaks);
+  return { status: 200, headers: { ...streamHeaders }, body };
 }
 
 type WatchEventOfKind<Kind> = Extract<WatchEvent, { kind: Kind }>;
-/** Returns the text of one event. */
-type EventFormatter = () => string;
+/** Writes the text of one event. */
+type EventFormatter = (output: JsonOutput) => void;
 
 /** The text of a delivery is encoded once for all streams whose encoders are in the same state. */
-const encodedTextsByBatch = new WeakMap<WatchEventBatch, Map<string, Uint8Array>>();
+const encodedTextsOf = createObjectCache<WatchEventBatch, Map<string, Uint8Array>>();
 
 export class EventEncoder {
   private readonly clock: Clock;
@@ -84,24 +87,24 @@ export class EventEncoder {
   /** Throws if the node reports that it has stalled. */
   add(delivery: WatchEventBatch): void {
     if (!delivery.every(({ kind }) => kind === 'changes' || kind === 'entries')) {
-      for (const event of delivery) this.addText(this.advancePastEvent(event)?.());
+      for (const event of delivery) this.addText(this.advancePastEvent(event));
       return;
     }
     const state = `${this.keysOnly} ${this.isFirstEvent} ${JSON.stringify(this.resync)}`;
     const events = delivery.map((event) => this.advancePastEvent(event));
-    const texts = encodedTextsByBatch.get(delivery) ?? new Map<string, Uint8Array>();
-    const text = texts.get(state) ?? Buffer.from(events.map((format) => format?.()).join(''));
-    encodedTextsByBatch.set(delivery, texts.set(state, text));
+    const texts = encodedTextsOf(delivery, () => new Map());
+    const text = texts.get(state) ?? encodeEvents(events);
+    texts.set(state, text);
     this.parts.push(text);
   }
 
   /** Adds the last event of a stream. */
   addError(error: KvorumError): void {
-    this.addText(this.addEvent('error', undefined, () => toProblem(error))());
+    this.addText(this.addEvent('error', undefined, () => toProblem(error)));
   }
 
-  private addText(text: string | undefined): void {
-    if (text !== undefined) this.parts.push(Buffer.from(text));
+  private addText(format: EventFormatter | undefined): void {
+    if (format !== undefined) this.parts.push(encodeEvents([format]));
   }
 
   /** Moves the position past the event. Returns a function that formats it, if it is to be sent. */
@@ -158,18 +161,29 @@ export class EventEncoder {
   private addEvent(name: string, id: Revision | undefined, data: () => unknown): EventFormatter {
     const { isFirstEvent } = this;
     this.isFirstEvent = false;
-    return () => formatEvent(name, id, data(), isFirstEvent);
+    return (output) => writeEvent(output, name, id, data(), isFirstEvent);
   }
+}
+
+function encodeEvents(formatters: readonly (EventFormatter | undefined)[]): Uint8Array {
+  return writeJsonBytes((output) => {
+    for (const format of formatters) format?.(output);
+  }, escapeLineBreaks);
+}
+
+function writeEvent(output: JsonOutput, name: string, id: Revision | undefined, data: unknown, isFirst: boolean): void {
+  const idLine = id === undefined ? '' : `id: ${id}\n`;
+  output.text(`event: ${name}\n${idLine}data: `);
+  output.json(data);
+  output.text(`\n${isFirst ? `retry: ${retryMs}\n` : ''}\n`);
 }
 
 /**
  * No key or value can end the event, because JSON has no raw line breaks. Unicode's other line breaks are escaped
  * too, for readers that split lines as Python does.
  */
-function formatEvent(name: string, id: Revision | undefined, data: unknown, isFirst: boolean): string {
-  const json = JSON.stringify(data).replace(/[\u0085\u2028\u2029]/g, escapeCharacter);
-  const idLine = id === undefined ? '' : `id: ${id}\n`;
-  return `event: ${name}\n${idLine}data: ${json}\n${isFirst ? `retry: ${retryMs}\n` : ''}\n`;
+function escapeLineBreaks(json: string): string {
+  return json.replace(/[\u0085\u2028\u2029]/g, escapeCharacter);
 }
 
 function escapeCharacter(character: string): string {

@@ -3,8 +3,9 @@
 
 import { isUtf8 } from 'node:buffer';
 import { asBuffer, fromByteString, type ByteString } from '../../base/bytes.js';
-import type { ApiResponse } from '../../base/http.js';
+import type { ApiContent, ApiResponse } from '../../base/http.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
+import { toJsonText, writeJson } from './json-writer.js';
 
 export interface Reply extends ApiResponse {
   readonly headers: Record<string, string>;
@@ -16,13 +17,26 @@ export const revisionHeader = 'kvorum-revision';
 
 /** Without `revision`, the response gets the latest revision that this node has applied. */
 export function jsonReply(body: unknown, revision?: Revision, status = 200): Reply {
+  return encodedJsonReply(`${JSON.stringify(body)}\n`, revision, status);
+}
+
+/** Like `jsonReply`, for a body that may hold many records or large values. */
+export function recordsReply(body: Json, revision: Revision): Reply {
+  const encoded = writeJson((output) => {
+    output.json(body);
+    output.text('\n');
+  });
+  return encodedJsonReply(encoded, revision, 200);
+}
+
+function encodedJsonReply(body: ApiContent, revision: Revision | undefined, status: number): Reply {
   const headers: Record<string, string> = {
     'content-type': 'application/json',
     'cache-control': 'no-store',
     'x-content-type-options': 'nosniff',
   };
   if (revision !== undefined) headers[revisionHeader] = String(revision);
-  return { status, headers, body: `${JSON.stringify(body)}\n` };
+  return { status, headers, body };
 }
 
 const nonAsciiPattern = /[\x80-\xff]/;
@@ -46,8 +60,8 @@ export function recordToJson(record: KeyRecord, keysOnly = false, json: Json = {
   if (record.version === 0) json['value'] = null;
   else if (!keysOnly) {
     const value = asBuffer(record.value);
-    if (isUtf8(value)) json['value'] = value.toString();
-    else json['valueBase64'] = value.toString('base64');
+    if (isUtf8(value)) json['value'] = toJsonText(value, 'utf8');
+    else json['valueBase64'] = toJsonText(value, 'base64');
   }
   json['createRevision'] = record.createRevision;
   json['modRevision'] = record.version === 0 ? 0 : record.modRevision;

@@ -6,6 +6,7 @@ import type { ChangeRecord, KeySpan, Revision } from '../../../kv/commands.js';
 import { subRevisionMax, wireLimits } from '../../../wire/limits.js';
 import { RecordResultCache } from '../../shared-reads.js';
 import { callParameters, integerSchema, keySchema, parseSpan, spanParameters, waitMsMax } from '../parameters.js';
+import { writeJsonBytes } from '../json-writer.js';
 import { eventToJson, jsonReply } from '../reply.js';
 import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
@@ -63,7 +64,7 @@ export const changesRoute = defineRoute({
       page = toPage(await awaitChanges(context, watchRequestAfter([span], page.position), untilMs), limit);
     const { changes, position, more } = page;
     const events = encodedEventCache.getOrCreate(backend, changes, () =>
-      Buffer.from(JSON.stringify(changes.map((change) => eventToJson(change)))),
+      writeJsonBytes((output) => output.json(changes.map((change) => eventToJson(change)))),
     );
     const bodyEnd = Buffer.from(`,"position":${position},"more":${more}}\n`);
     return { ...jsonReply(null, position), body: [bodyStart, events, bodyEnd] };

@@ -13,7 +13,7 @@ import {
   spanParameters,
 } from '../parameters.js';
 import { invalidArgumentError } from '../problem.js';
-import { jsonReply, recordToJson } from '../reply.js';
+import { jsonReply, recordsReply, recordToJson } from '../reply.js';
 import { defineRoute, type Route } from '../route.js';
 import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
 
@@ -76,7 +76,7 @@ const rangeRoute = defineRoute({
     const last = page.more ? page.records.at(-1) : undefined;
     const next = last === undefined ? null : encodeCursor({ revision: page.revision, key: last.key });
     const entries = page.records.map((record) => recordToJson(record, keysOnly));
-    return jsonReply({ revision: page.revision, entries, next }, page.revision);
+    return recordsReply({ revision: page.revision, entries, next }, page.revision);
   },
 });
 
@@ -139,7 +139,7 @@ const historyRoute = defineRoute({
       deleted: record.deleted,
       entry: record.deleted ? null : recordToJson(record),
     }));
-    return jsonReply({ changes, more: page.more }, page.revision);
+    return recordsReply({ changes, more: page.more }, page.revision);
   },
 });
 

@@ -8,7 +8,7 @@ import { parseGuard, parseIdempotencyKey } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import { callParameters } from '../parameters.js';
 import { invalidArgumentError } from '../problem.js';
-import { jsonReply, type Reply } from '../reply.js';
+import { jsonReply, recordsReply, type Reply } from '../reply.js';
 import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, entrySchema, openApiComponent } from '../schemas.js';
 import { transactionSchema } from '../transaction-document.js';
@@ -77,12 +77,12 @@ async function runTransaction(context: RouteContext<unknown, Transaction>): Prom
     const done = await writeOnce(context, { idempotencyKey, fingerprintParts: ['txn'], transaction, guard });
     const { revision, succeeded, results } = done;
     const json = results === undefined ? { succeeded } : outcomeToJson({ succeeded, results });
-    return markIfReplayed(jsonReply({ revision, ...json }, revision), done);
+    return markIfReplayed(recordsReply({ revision, ...json }, revision), done);
   }
   try {
     const options = toClientOptions(context, guard);
     const done = await backend.withClient(callOptions.principal, (client) => client.txn(transaction, options));
-    return jsonReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
+    return recordsReply({ revision: done.revision, ...outcomeToJson(done) }, done.revision);
   } catch (error) {
     if (!KvorumError.is(error, 'RESULT_GONE')) throw error;
     const { revision, succeeded } = error.details;
