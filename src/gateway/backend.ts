@@ -74,7 +74,10 @@ export type WatchEvent = WatchFrame;
 export interface WatchTransport {
   /** While it is false, its watches get no events, whatever their credit. */
   readonly isWritable: boolean;
-  /** If true, its watches get no periodic `mark` unless the node is stalled. Default false. */
+  /**
+   * If true, its watches get no periodic `mark` unless the node is stalled, and they may get no `begun`. A watch that is
+   * not accepted at once still gets a call when it is, possibly without events. Default false.
+   */
   readonly ignoresProgress?: boolean;
   /** Resolves when it is writable, or its watches have been closed. */
   waitForDrain(): Promise<void>;

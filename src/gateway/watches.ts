@@ -178,12 +178,11 @@ export class WatchRunner {
   }
 
   private openWithRateLimitRetry(watch: LocalWatch, opening: OpenWatchRequest, waitMs: number): void {
-    const { node, env } = this.context;
+    const { node } = this.context;
     const { principal, transport, encodedRequest, creditBytes } = opening;
     if (watch.isEnded) return;
     if (waitMs > 0 && node.access.rateLimiter.checkWithoutCharging(principal, false) !== undefined) {
-      env.timers.set(rateLimitRetryMs, () => this.openWithRateLimitRetry(watch, opening, waitMs - rateLimitRetryMs));
-      return;
+      return this.retryOpen(watch, opening, waitMs - rateLimitRetryMs);
     }
     const caller = this.callerPool.getOrCreate(principal, transport);
     const requestId = ++caller.lastRequestId;
@@ -195,6 +194,14 @@ export class WatchRunner {
       topic: watchTopic,
       argument: encodedRequest,
       creditBytes,
+    });
+  }
+
+  private retryOpen(watch: LocalWatch, opening: OpenWatchRequest, waitMs: number): void {
+    this.context.env.timers.set(rateLimitRetryMs, () => {
+      this.openWithRateLimitRetry(watch, opening, waitMs);
+      // The node may send such a watch nothing, and its reader has already found it not accepted.
+      if (opening.transport?.ignoresProgress === true && watch.isAccepted()) watch.listener.onEvents([], 0, false);
     });
   }
 

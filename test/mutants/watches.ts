@@ -206,4 +206,16 @@ export const watchMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    id: 'W17',
+    name: 'an etcd watch whose access check had to wait is never reported as created',
+    test: { file: 'test/gateway/etcd/auth.slow.test.ts', name: 'after its access check had to wait' },
+    edits: [{ file: 'server/api/streams.ts', find: 'stream.isOpening = false;', replace: '' }],
+  },
+  {
+    id: 'W18',
+    name: 'an etcd watch that waited for the rate limit is never reported as created',
+    test: { file: 'test/gateway/etcd/auth.slow.test.ts', name: 'watches beyond the rate limit' },
+    edits: [{ file: 'gateway/watches.ts', find: 'opening.transport?.ignoresProgress === true', replace: 'false' }],
+  },
 ];

@@ -39,6 +39,8 @@ export interface StreamSource {
  * has ended.
  */
 export interface StreamSink {
+  /** Whether `Streams.open` is still running. It is false if the source is opened later, after an access check. */
+  readonly isOpening?: boolean;
   /** Signals that `next` has a frame to return. */
   wake(): void;
   /** Ends the stream after the frames returned so far, including one that `next` is about to return. */
@@ -87,6 +89,7 @@ class Stream implements StreamSink {
   isSourceEmpty = false;
   /** A call into the source is in progress, so it must not be released now. */
   isCallingSource = false;
+  isOpening = true;
   pendingEnd: StreamEnd | undefined;
   /** The stream is in its reader's queue. */
   isQueued = false;
@@ -184,6 +187,7 @@ export class Streams {
     const stream = new Stream(frame, reader, this.onChanged);
     reader.streams.set(requestId, stream);
     this.openSource(stream, frame);
+    stream.isOpening = false;
   }
 
   /** Adds credit. Throws `PROTOCOL` if it exceeds the window or the stream was never opened. */

@@ -183,6 +183,9 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   private beginWatch(watcher: Watcher, { from, revision, sub }: WatchRequest): void {
     if (from === 'place') {
+      const isUpToDate = revision === this.syncedRevision && sub === subRevisionMax;
+      if (isUpToDate && watcher.sink.isOpening === true && !this.needsProgress(watcher))
+        return this.countAsSynced(watcher);
       watcher.enqueuePayload(this.watchStartPayload(revision));
       const position = { revision, sub: revision === 0 ? subRevisionMax : sub };
       this.catchUp.begin(watcher, { kind: 'unsynced', position });
@@ -394,10 +397,14 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       watcher.deliveryState.kind === 'unsynced' && !watcher.isClosed,
       'only an open, unsynced watcher can catch up',
     );
-    watcher.deliveryState = syncedState;
-    this.syncedWatcherCount++;
+    this.countAsSynced(watcher);
     // Any payload wakes the reader, which can then see that the watcher is synced.
     if (watcher.isIdle || this.needsProgress(watcher)) this.notifyProgress(watcher);
+  }
+
+  private countAsSynced(watcher: Watcher): void {
+    watcher.deliveryState = syncedState;
+    this.syncedWatcherCount++;
   }
 
   private markUnsynced(watcher: Watcher, deliveryState: UnsyncedState): void {

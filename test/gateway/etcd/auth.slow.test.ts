@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
-import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
+import { bytes, EtcdNode, pairs, statusOf, untilVirtual } from './harness.js';
 
 let cluster: TestCluster;
 let node: EtcdNode;
@@ -128,6 +128,32 @@ test('a watch is reported as created only once its access check has passed', asy
   expect(await stream.ended()).toMatch(/^14 /);
   expect(opened).toHaveBeenCalledTimes(1);
   expect(stream.responses).toEqual([]);
+});
+
+test('a watch that is up to date is reported as created after its access check had to wait', async () => {
+  await enable();
+  const start_revision = ((await node.call('KV.Range', { key: 'app/1' }, ada)).header?.revision ?? 0) + 1;
+  const name = followerOf(cluster);
+  const others = cluster.nodes.filter((other) => other !== name);
+  cluster.partition([name], others);
+  const grant = { name: 'app', perm: { permType: 'READ', key: 'x' } } as const;
+  await new EtcdNode(cluster, others[0]).call('Auth.RoleGrantPermission', grant, root);
+  const opened = vi.spyOn(node.backend, 'watch');
+  const stream = node.open('Watch.Watch', ada).send({ create_request: { key: 'x', start_revision } });
+  await untilVirtual(cluster, () => opened.mock.calls.length > 0);
+  expect(stream.responses).toEqual([]);
+  cluster.heal();
+  expect(await stream.take(1)).toMatchObject([{ watch_id: 0n, created: true, canceled: false }]);
+});
+
+test('watches beyond the rate limit of their user are created later', async () => {
+  await enable();
+  const { access } = cluster.client({ name: 'admin', token: root.token });
+  await access.putUser({ name: 'ada', roles: ['app'], limits: { requestsPerSecond: 1 } });
+  const startedMs = cluster.now;
+  const stream = node.open('Watch.Watch', ada).send(...[1, 2, 3].map(() => ({ create_request: { key: 'app/1' } })));
+  expect(await stream.take(3)).toMatchObject([0n, 1n, 2n].map((watch_id) => ({ watch_id, canceled: false })));
+  expect(cluster.now - startedMs).toBeGreaterThan(1_000);
 });
 
 test('when a token ends, its watch stream ends so that the client logs in again and resumes', async () => {

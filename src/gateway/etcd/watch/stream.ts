@@ -4,7 +4,7 @@
 import { exponentialBackoffMs } from '../../../base/backoff.js';
 import type { TimerHandle } from '../../../base/env.js';
 import { KvorumError } from '../../../base/errors.js';
-import type { Revision } from '../../../kv/commands.js';
+import type { KeySpan, Revision } from '../../../kv/commands.js';
 import type { WatchTransport } from '../../backend.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, type EtcdError } from '../errors.js';
@@ -145,31 +145,48 @@ class WatchStream implements WatcherOwner, WatchTransport {
     for await (const { create_request, cancel_request, progress_request } of requests) {
       if (!this.responses.isWritable) await this.responses.waitForDrain();
       if (this.isEnded) return;
-      if (create_request !== undefined) await this.createWatcher(create_request, requests.batchNumber);
-      else if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
-      else if (progress_request !== undefined) await this.requestProgress();
+      if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
+      if (progress_request !== undefined) await this.requestProgress();
+      const span = create_request && this.validateCreate(create_request);
+      if (create_request === undefined || span === undefined) continue;
+      // A create request usually waits for nothing, and each `await` would be a large part of its cost.
+      const { batchNumber: batch } = requests;
+      if (batch !== this.lastBatchPastReadBarrier && this.needsReadBarrier(create_request)) {
+        await this.awaitReadBarrier();
+        this.lastBatchPastReadBarrier = batch;
+      }
+      const admission = this.watchCreationBudget.take();
+      if (admission !== undefined) await admission;
+      if (this.isEnded) return;
+      const response = this.createWatcher(create_request, span);
+      if (response !== undefined) await response;
     }
     this.isHalfClosed = true;
     this.endIfIdle();
   }
 
-  private async createWatcher(request: Message<'WatchCreateRequest'>, batch: number): Promise<void> {
-    const { context } = this;
+  /** Returns the keys to watch, or else rejects the request. */
+  private validateCreate(request: Message<'WatchCreateRequest'>): KeySpan | undefined {
     const { start_revision: start, watch_id: chosenId } = request;
     const span = parseSpan(request.key || '\0', request.range_end);
-    if (start < 0) return this.rejectCreate(etcdErrors.compacted.message);
-    if (span === undefined) return this.rejectCreate('mvcc: watcher range is empty');
-    if (chosenId !== 0n && this.watchers.has(chosenId))
-      return this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
-    // This node may lag, and "now" must include every write that has completed (etcd#20221).
-    if (batch !== this.lastBatchPastReadBarrier && (start === 0 || start - 1 > context.cluster().revision)) {
-      await this.awaitReadBarrier();
-      this.lastBatchPastReadBarrier = batch;
-    }
-    const admission = this.watchCreationBudget.take();
-    if (admission !== undefined) await admission;
-    if (this.isEnded) return;
-    const applied = context.cluster().revision;
+    if (start < 0) this.rejectCreate(etcdErrors.compacted.message);
+    else if (span === undefined) this.rejectCreate('mvcc: watcher range is empty');
+    else if (chosenId !== 0n && this.watchers.has(chosenId))
+      this.rejectCreate('mvcc: duplicate watch ID provided on the WatchStream');
+    else return span;
+    return undefined;
+  }
+
+  /** This node may lag, and "now" must include every write that has completed (etcd#20221). */
+  private needsReadBarrier({ start_revision: start }: Message<'WatchCreateRequest'>): boolean {
+    const { context } = this;
+    return start === 0 || start - 1 > context.cluster().revision;
+  }
+
+  /** Returns a promise if the request cannot be answered at once. */
+  private createWatcher(request: Message<'WatchCreateRequest'>, span: KeySpan): Promise<void> | undefined {
+    const { start_revision: start, watch_id: chosenId } = request;
+    const applied = this.context.cluster().revision;
     const after = start === 0 ? applied : Math.min(start - 1, Number.MAX_SAFE_INTEGER);
     const watcher = new Watcher(this, chosenId || this.allocateWatchId(), request, Math.min(applied, after));
     this.watchers.set(watcher.id, watcher);
