@@ -87,7 +87,7 @@ async function compareCreation(clients: readonly RunStep[]): Promise<string[][]>
       return result;
     });
     const label = `CPU ms to create ${createdWatches} watches on ${streams} streams${pipelined ? ', pipelined' : ''}`;
-    rows.push(comparisonRow(label, '<= 3', results, ({ serverCpuMs }) => serverCpuMs));
+    rows.push(comparisonRow(label, pipelined ? '<= 2' : '<= 3', results, ({ serverCpuMs }) => serverCpuMs));
   }
   return rows;
 }
@@ -123,7 +123,7 @@ async function compareReplay(clients: readonly RunStep[]): Promise<string[][]> {
     ),
     comparisonRow('  puts per second during a replay', '', results, ({ during }) => putRate(during)),
     comparisonRow('  events replayed per second, during puts', '', results, ({ during }) => replayRate(during)),
-    comparisonRow('  events replayed per second, idle', '', results, ({ idle }) => replayRate(idle)),
+    comparisonRow('  events replayed per second, idle', '>= 0.6', results, ({ idle }) => replayRate(idle)),
   ];
 }
 

@@ -69,7 +69,7 @@ export interface Caller {
   /**
    * Whether it polls the state of its watches. They then get a progress notification only if the node is stalled,
    * or if they catch up while no other payload is waiting. A watch that is allowed and synced as soon as it is
-   * opened gets no `begun` either. Default false.
+   * opened gets no start frame either. Default false.
    */
   readonly ignoresWatchProgress?: boolean;
   /** The caller has disconnected. Responses to it are dropped. */
