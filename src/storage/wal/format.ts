@@ -37,7 +37,7 @@
 
 import { crc32 } from '../../base/crc32.js';
 import { assert } from '../../base/assert.js';
-import { toBytes } from '../../base/bytes.js';
+import { joinUint32s, toBytes } from '../../base/bytes.js';
 import type { EntryKind, HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 
 /** Increment this when the meaning of any bytes changes. A newer version is rejected. */
@@ -290,6 +290,11 @@ export function writeUint64(bytes: Buffer, value: number, at: number): void {
   bytes.writeUInt32LE(Math.floor(value / twoTo32), at + 4);
 }
 
+/**
+ * A small value must not be returned as a double. V8 shares hidden classes between object literals whose first keys
+ * match, so one segment with a double as its `number` deprecates the class of the wire codecs. Node 24 then
+ * deoptimizes every function that uses a codec, over and over.
+ */
 function readUint64(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * twoTo32;
+  return joinUint32s(bytes.readUInt32LE(at + 4), bytes.readUInt32LE(at));
 }
