@@ -1,7 +1,7 @@
 // The leader's pacing when more leases are due than one entry can expire, in virtual time.
 
-import { expect, test } from 'vitest';
-import type { KvorumClient } from '../../src/client/index.js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { kvLimits } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { ExpiryProposer } from '../../src/server/replica/expiry.js';
@@ -76,23 +76,19 @@ test.each(['halt', 'onLeadershipEnded'] as const)('no entry follows after %s', (
   expect(state.lastIndex).toBe(1);
 });
 
-/** Two such leases exceed the keys of one command. */
-const keysPerLease = 5_000;
-
-async function attachKeys(kv: KvorumClient, lease: number): Promise<void> {
-  for (let first = 0; first < keysPerLease; first += 1_000) {
-    await kv.batch(Array.from({ length: 1_000 }, (_, at) => ({ put: `${lease}/${first + at}`, value: '', lease })));
-  }
-}
-
 test('an entry takes one round trip, a renewal between entries holds, and a new leader continues', async () => {
-  const [roundTripMs, ttlMs] = [80, 5_000];
+  const [roundTripMs, ttlMs, keysPerLease] = [80, 5_000, 10];
+  // Two leases exceed one command. The real limit would take thousands of keys and several seconds.
+  const limit = vi.spyOn(kvLimits, 'commandKeysMax', 'get').mockReturnValue((2 * keysPerLease) as never);
+  onTestFinished(() => limit.mockRestore());
   await using cluster = await testCluster({ seed: 1, roundTripMs });
   const kv = cluster.client();
   await kv.put('opens the session', '');
   // One entry grants them, so they have one deadline and expire in the order of their ids.
   const leases = await Promise.all(Array.from({ length: 4 }, () => kv.grantLease({ ttlMs })));
-  await Promise.all(leases.map((lease) => attachKeys(kv, lease)));
+  for (const lease of leases) {
+    await kv.batch(Array.from({ length: keysPerLease }, (_, at) => ({ put: `${lease}/${at}`, value: '', lease })));
+  }
   const { leader } = cluster;
   const { revision = NaN } = cluster.status(leader);
   const untilExpired = (count: number): Promise<unknown> =>
