@@ -42,6 +42,15 @@ async function load(client: KvorumClient): Promise<void> {
   await sleep(flushWaitMs);
 }
 
+/** Returns a revision that is older than the last flush, so that a range at it reads the tombstone records too. */
+async function compactHistory(client: KvorumClient): Promise<number> {
+  const { revision } = await client.put('compacted', '');
+  await client.compact(revision);
+  await client.put('later', '');
+  await sleep(3 * flushWaitMs);
+  return revision;
+}
+
 function createReads(client: KvorumClient, address: string): Record<string, Read> {
   const range = async (options: RangeOptions, expectedCount: number): Promise<void> => {
     const { length } = await client.range(options).all();
@@ -86,10 +95,10 @@ function readCpuTimeUs(pid: number): number {
 
 export async function measureRangesBesideDeletedKeys(secondsPerRound: number, roundCount: number): Promise<void> {
   const { client, cluster } = await startSingleNode();
-  const [node] = await findLocalProcesses(client);
-  if (node === undefined) throw new Error('the node has no local process');
   const rows = [['CPU µs per range', 'with deleted keys', 'without', 'ratio', 'rounds']];
   const addRow = async (label: string, read: Read): Promise<void> => {
+    const [node] = await findLocalProcesses(client);
+    if (node === undefined) throw new Error('the node has no local process');
     const measure = async (area: Area): Promise<number> => {
       const startedUs = readCpuTimeUs(node.pid);
       let count = 0;
@@ -106,6 +115,14 @@ export async function measureRangesBesideDeletedKeys(secondsPerRound: number, ro
   await load(client);
   for (const [label, read] of Object.entries(createReads(client, cluster.endpoints[0] ?? '')))
     await addRow(label, read);
+  const readInReverse = (area: Area, revision?: number): Promise<unknown> =>
+    client.range({ prefix: `${area}a/`, reverse: true, revision }).all();
+  const revision = await compactHistory(client);
+  await addRow('before them, compacted, at an old revision', (area) => readInReverse(area, revision));
+  await cluster.stopAll();
+  cluster.startAll();
+  await client.get('restarted', { timeoutMs: 60_000 });
+  await addRow('before them, after a restart', readInReverse);
   for (const area of areas) await putKeys(client, `${area}e/`, queueKeys);
   await addRow('and delete, at the head of a queue', createQueueConsumer(client));
   console.log(`${alignColumns(rows).join('\n')}\n`);

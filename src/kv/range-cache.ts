@@ -19,12 +19,14 @@ const cachedSliceKeysMin = 32;
 /** Up to this many heads of a slice are read from the store one by one. */
 const missesMax = 16;
 const sampleCount = 8;
+/** LevelDB's binding returns other keys only in buffers, and the store finds that out by reading them twice. */
+const nonAsciiPattern = /[\u0080-\uffff]/;
 
 export class RangeCache {
   private readonly cache: KeyCache;
   private readonly readHead: (key: ByteString) => LatestKeyMeta | undefined;
-  /** Whether the cache had the heads of the last large slice. */
-  private wasLastSliceCached = false;
+  /** Whether the last large slice had ASCII keys, and the cache had their heads. */
+  private prefersKeysOnly = false;
 
   /** `readHead` returns a key's latest state, or `undefined` instead of waiting for the disk. */
   constructor(cache: KeyCache, readHead: (key: ByteString) => LatestKeyMeta | undefined) {
@@ -34,7 +36,7 @@ export class RangeCache {
 
   /** Whether to fetch the next slice without its records. */
   shouldFetchKeysOnly(sliceKeys: number): boolean {
-    return this.wasLastSliceCached && sliceKeys >= cachedSliceKeysMin;
+    return this.prefersKeysOnly && sliceKeys >= cachedSliceKeysMin;
   }
 
   /** Adds the latest heads to a slice of keys, or returns `undefined` if too many are missing. */
@@ -45,9 +47,10 @@ export class RangeCache {
       const userKey = withoutPrefix(key);
       const head = this.cache.peek(userKey) ?? (++misses <= missesMax ? this.readMissingHead(userKey) : undefined);
       if (head === undefined) {
-        this.wasLastSliceCached = false;
+        this.prefersKeysOnly = false;
         return undefined;
       }
+      if (nonAsciiPattern.test(key)) this.prefersKeysOnly = false;
       withHeads.push({ key, value, head });
     }
     return withHeads;
@@ -63,7 +66,8 @@ export class RangeCache {
   ): void {
     if (slice.length < cachedSliceKeysMin) return;
     const stride = Math.floor(slice.length / sampleCount);
-    this.wasLastSliceCached = slice.every(({ key }, at) => at % stride !== 0 || this.cache.peek(key) !== undefined);
+    const isSuitable = (key: ByteString): boolean => this.cache.peek(key) !== undefined && !nonAsciiPattern.test(key);
+    this.prefersKeysOnly = slice.every(({ key }, at) => at % stride !== 0 || isSuitable(key));
     if (!readsValues) return;
     for (const { key, latestMeta } of slice) if (!latestMeta.deleted) this.cache.offerHead(key, latestMeta);
   }

@@ -51,6 +51,15 @@ describe('a listing', () => {
     expect(text(bench.range().records[7])).toBe('other');
   });
 
+  test('of keys that are not ASCII fetches their records, which is cheaper for them', () => {
+    const bench = createFilled(100);
+    bench.runAll(numbers(0, 100).map((number) => put(`\xff${keyAt(number)}`, 'value')));
+    bench.write();
+    bench.range({ end: 'l' });
+    const list = (): number => countReads(bench, () => bench.range({ start: 'l' })).records;
+    expect([list(), list(), list()]).toEqual([0, 512, 512]);
+  });
+
   test('does not take or cache the value of another version', () => {
     const bench = createFilled(100);
     bench.range();
