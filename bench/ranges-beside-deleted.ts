@@ -119,7 +119,7 @@ export async function measureRangesBesideDeletedKeys(secondsPerRound: number, ro
     client.range({ prefix: `${area}a/`, reverse: true, revision }).all();
   const revision = await compactHistory(client);
   await addRow('before them, compacted, at an old revision', (area) => readInReverse(area, revision));
-  await cluster.stopAll();
+  for (const { id } of cluster.nodes) await cluster.stop(id);
   cluster.startAll();
   await client.get('restarted', { timeoutMs: 60_000 });
   await addRow('before them, after a restart', readInReverse);
