@@ -41,7 +41,10 @@ function expiringLeader() {
   };
   const proposer = new ExpiryProposer(context as never, clock);
   proposer.proposeIfDue();
-  const apply = (index: number): void => proposer.onIndexApplied((stateMachine.appliedIndex = index));
+  const apply = (index: number): void => {
+    proposer.onIndexApplied((stateMachine.appliedIndex = index));
+    time.run(0);
+  };
   return { time, state, clock, proposer, apply };
 }
 
@@ -107,4 +110,23 @@ test('an entry takes one round trip, a renewal between entries holds, and a new 
   await cluster.advance(1_000);
   expect(await kv.leases()).toMatchObject([{ id: renewed, keys: keysPerLease }]);
   cluster.check();
+});
+
+test('writes get between the entries although each entry keeps the log busy', async () => {
+  const [leaseCount, ttlMs] = [20, 1_000];
+  const limit = vi.spyOn(kvLimits, 'commandKeysMax', 'get').mockReturnValue(2 as never);
+  onTestFinished(() => limit.mockRestore());
+  await using cluster = await testCluster({ seed: 1, nodes: 1 });
+  const kv = cluster.client();
+  await kv.put('opens the session', '');
+  const leases = await Promise.all(Array.from({ length: leaseCount }, () => kv.grantLease({ ttlMs })));
+  let revision = 0;
+  for (const lease of leases) ({ revision } = await kv.put(`${lease}`, '', { lease }));
+  const untilMs = cluster.now + 2 * ttlMs;
+  await cluster.waitFor(() => cluster.status(cluster.leader).revision !== revision, { timeoutMs: 2 * ttlMs });
+  const before = cluster.status(cluster.leader).revision ?? NaN;
+  expect(before - revision).toBeLessThan(leaseCount / 2);
+  expect((await kv.put('between', '')).revision - before).toBeLessThanOrEqual(3);
+  await cluster.advance(untilMs - cluster.now);
+  expect(await kv.leases()).toEqual([]);
 });

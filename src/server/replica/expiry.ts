@@ -85,7 +85,7 @@ export class ExpiryProposer {
   }
 
   /**
-   * Proposes the next entry at once if the applied one has left leases that were already due at its time. Leases
+   * Proposes the next entry in the next tick if the applied one has left leases that were already due at its time. Leases
    * that became due since then wait for the next heartbeat, or a steady flow of them would cost a sync each.
    *
    * Entries are not pipelined. The writes and renewals that arrive while one is applied therefore precede the next
@@ -96,8 +96,12 @@ export class ExpiryProposer {
     if (this.isHalted || entry === undefined || !entry.expiresLeases || index < entry.index) return;
     const deadlineMs = this.context.stateMachine.nextLeaseDeadlineMs(entry.clusterTimeMs) ?? Infinity;
     if (deadlineMs > entry.clusterTimeMs) return;
-    this.entryInFlight = undefined;
-    this.proposeIfDue();
+    // Queued writes are proposed at the end of this tick, but only if the log is idle.
+    this.context.env.timers.defer(() => {
+      if (this.isHalted || this.entryInFlight !== entry) return;
+      this.entryInFlight = undefined;
+      this.proposeIfDue();
+    });
   }
 
   /**
