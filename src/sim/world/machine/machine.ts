@@ -611,6 +611,9 @@ export class Machine {
         `reported corruption although none was injected: ${message}`,
       );
     }
+    // The node survives a failed assertion in the source of a stream, but it is still a bug.
+    if (event.kind === 'streamFailed')
+      this.context.violations.add('unexpectedStop', this.name, `a stream of ${event.topic} failed: ${event.reason}`);
     const fault = this.crashAwaitingPhase;
     if (fault?.during === undefined || startEventByCrashPhase[fault.during] !== event.kind) return;
     this.crashAwaitingPhase = undefined;
