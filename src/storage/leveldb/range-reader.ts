@@ -39,6 +39,9 @@ const recordingPauseMs = 20;
 const wholePageRecordsMax = 128;
 /** All keys of a store start with an ASCII letter. */
 const keySpace: Bounds = { start: '', end: '\xff' };
+/** A page with a limit on its bytes fetches this many values at a time, so that it reads little more than it returns. */
+const keysPerLimitedFetch = 32;
+
 const emptyValue = new Uint8Array(0);
 
 export class RangeReader {
@@ -94,16 +97,19 @@ export class RangeReader {
   private async readKnownPart(part: StoreRange, span: KnownSpan): Promise<StoreRecord[] | undefined> {
     const ascending = keysWithin(span.keys, part);
     const keys = (part.reverse ? ascending.reverse() : ascending).slice(0, part.limit);
-    const values = part.keysOnly === true || keys.length === 0 ? undefined : await this.source.getMany(keys);
-    if (values?.includes(undefined) === true) {
-      this.spans.clear();
-      return undefined;
-    }
+    const keysPerFetch = part.bytesMax === undefined ? keys.length : keysPerLimitedFetch;
     const records: StoreRecord[] = [];
+    let values: readonly (Uint8Array | undefined)[] = [];
     let bytes = 0;
     for (const [at, key] of keys.entries()) {
       if (bytes >= (part.bytesMax ?? Infinity)) break;
-      const value = values?.[at] ?? emptyValue;
+      if (part.keysOnly !== true && at % keysPerFetch === 0)
+        values = await this.source.getMany(keys.slice(at, at + keysPerFetch));
+      const value = part.keysOnly === true ? emptyValue : values[at % keysPerFetch];
+      if (value === undefined) {
+        this.spans.clear();
+        return undefined;
+      }
       records.push({ key, value });
       bytes += key.length + value.length;
     }
