@@ -71,7 +71,7 @@ const admitEveryNthKey = 7;
 const secondChanceBytesMax = 8_192;
 /**
  * Ranges add heads and values only until this fraction of the ring has been written for the first time. They
- * therefore evict nothing, and leave space in which every other key is admitted.
+ * therefore evict nothing from the full-sized ring, and leave space in which every other key is admitted.
  */
 const rangeHeadsFractionMax = 1 / 4;
 const rangeValuesFractionMax = 7 / 8;
@@ -140,7 +140,7 @@ export class KeyCache {
   /** Caches the latest state of a key that a range has read, if there is unused space. */
   offerHead(key: ByteString, head: LatestKeyMeta): void {
     const length = keyOffset + key.length + latestMetaBytes(head);
-    if (!this.makeRoom(length, rangeHeadsFractionMax) || this.ring.find(key) !== noSlot) return;
+    if (this.ring.find(key) !== noSlot || !this.growAndCheckSpace(length, rangeHeadsFractionMax)) return;
     if (this.ring.hasFreeSlot()) this.write(key, head, undefined);
   }
 
@@ -160,7 +160,8 @@ export class KeyCache {
     // A version from the store lacks the head's links.
     const head = readLatestMeta(records, at + keyOffset + key.length);
     const length = keyOffset + key.length + latestMetaBytes(head) + value.length;
-    if (uint32At(records, at) >= length || this.makeRoom(length, rangeValuesFractionMax)) this.write(key, head, value);
+    if (uint32At(records, at) >= length || this.growAndCheckSpace(length, rangeValuesFractionMax))
+      this.write(key, head, value);
   }
 
   /** The offset of the key's record if it holds that version, or `noSlot`. */
@@ -169,8 +170,11 @@ export class KeyCache {
     return at !== noSlot && isSamePositionAt(this.ring.records, at + keyOffset + key.length, head) ? at : noSlot;
   }
 
-  /** Whether a record fits in the unused part of the ring's first `fraction`. The initial ring is used up first. */
-  private makeRoom(length: number, fraction: number): boolean {
+  /**
+   * Whether a record fits in the unused part of the ring's first `fraction`. If the small initial ring is used up, it
+   * is first replaced by the full one, which drops its records. That happens once, whichever kind of access fills it.
+   */
+  private growAndCheckSpace(length: number, fraction: number): boolean {
     if (this.ring.capacityBytes < this.bytesMax && this.ring.hasUnusedSpace(length, 1)) return true;
     this.grow();
     return this.ring.hasUnusedSpace(length, fraction);

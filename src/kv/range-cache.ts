@@ -66,8 +66,9 @@ export class RangeCache {
   ): void {
     if (slice.length < cachedSliceKeysMin) return;
     const stride = Math.floor(slice.length / sampleCount);
-    const isSuitable = (key: ByteString): boolean => this.cache.peek(key) !== undefined && !nonAsciiPattern.test(key);
-    this.prefersKeysOnly = slice.every(({ key }, at) => at % stride !== 0 || isSuitable(key));
+    this.prefersKeysOnly = slice.every(
+      ({ key }, at) => !nonAsciiPattern.test(key) && (at % stride !== 0 || this.cache.peek(key) !== undefined),
+    );
     if (!readsValues) return;
     for (const { key, latestMeta } of slice) if (!latestMeta.deleted) this.cache.offerHead(key, latestMeta);
   }

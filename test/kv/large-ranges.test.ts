@@ -60,6 +60,14 @@ describe('a listing', () => {
     expect([list(), list(), list()]).toEqual([0, 512, 512]);
   });
 
+  test('with a single key that is not ASCII keeps fetching records', () => {
+    const bench = createFilled(100);
+    bench.run(put(`${keyAt(0)}\xff`, 'value'));
+    bench.write();
+    const list = (): number => countReads(bench, () => bench.range()).records;
+    expect([list(), list(), list(), list()]).not.toContain(0);
+  });
+
   test('does not take or cache the value of another version', () => {
     const bench = createFilled(100);
     bench.range();
@@ -145,7 +153,7 @@ describe('deleted keys that are not flushed yet', () => {
 });
 
 describe('with random writes, flushes and restarts', () => {
-  const keyCount = 160;
+  const [keyCount, ageMax] = [160, 60];
   const position = fc.oneof(fc.constant(0), fc.nat(keyCount));
   const writes = fc
     .tuple(position, fc.constantFrom(1, 3, 50), fc.constantFrom(undefined, undefined, 0, 3, 40, 4_100))
@@ -166,11 +174,27 @@ describe('with random writes, flushes and restarts', () => {
   });
   const action = fc.oneof(
     { weight: 5, arbitrary: fc.record({ kind: fc.constant('write'), writes }) },
-    { weight: 8, arbitrary: fc.record({ kind: fc.constant('read'), query, age: fc.constantFrom(0, 0, 0, 1, 4, 60) }) },
+    {
+      weight: 8,
+      arbitrary: fc.record({ kind: fc.constant('read'), query, age: fc.constantFrom(0, 0, 0, 1, 4, ageMax) }),
+    },
     { weight: 8, arbitrary: fc.record({ kind: fc.constant('step'), choices: fc.array(fc.nat(9), { maxLength: 8 }) }) },
     { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('flush', 'listThrice') }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant('restart') }) },
+    { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom('restart', 'compact') }) },
   );
+
+  function compactAndCollect(bench: Bench, revision: number): void {
+    bench.store.drain();
+    bench.run({ kind: 'compact', revision });
+    bench.write();
+    const { gc } = bench.machine;
+    while (gc.isCollectionDue) {
+      gc.readSlice((error) => expect(error).toBeUndefined());
+      bench.store.drain();
+      bench.store.writeBatch(gc.takeDeletions(), () => gc.onBatchWritten());
+      bench.store.drain();
+    }
+  }
 
   /** The page as point reads give it. */
   function expectPage(bench: Bench, read: RangeQuery, page: RangePage): void {
@@ -211,7 +235,7 @@ describe('with random writes, flushes and restarts', () => {
           bench.store.drain();
           bench.write();
           bench.restart();
-        }
+        } else if (each.kind === 'compact') compactAndCollect(bench, bench.machine.revision - ageMax);
       }
       const blockedBefore = bench.store.blockedReadCount;
       startRead(wholeRange);

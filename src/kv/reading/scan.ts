@@ -337,7 +337,7 @@ class Scan {
   private onVersionRead(step: KeyResolution, version: Version): void {
     const isCurrent = !step.latestMeta.deleted && version.modRevision === step.latestMeta.modRevision;
     this.visitResolved(step, isCurrent ? verifyAgainstLatestMeta(step.latestMeta, version) : version);
-    // Range reads do not fill the cache, because one large scan would evict the working set.
+    // One large scan would evict the working set, so ranges only offer their values to the cache (range-cache.ts).
     if (isCurrent && this.isOneKeyRead) this.source.memtables.cacheFetched(version);
   }
 
