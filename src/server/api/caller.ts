@@ -67,7 +67,7 @@ export interface Caller {
   /** Whether the caller cannot decode values above `kvLimits.valueBytesMax`. Default false. */
   readonly isProtocol3?: boolean;
   /**
-   * Whether it polls the state of its watches. They then get a progress notification only if the node is stalled,
+   * Whether the caller polls the state of its watches. They then get a progress notification only if the node is stalled,
    * or if they catch up while no other payload is waiting. A watch that is allowed and synced as soon as it is
    * opened gets no start frame either. Default false.
    */

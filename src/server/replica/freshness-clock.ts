@@ -1,5 +1,5 @@
-// Records how current the local state is. Every ReadIndex round of this replica advances the clock, whether a
-// client read or the read barrier requested it. Bounded reads, the readiness check and the watch hub compare its
+// Records how current the local state is. Each ReadIndex round that a client read or the read barrier
+// requested advances the clock. Bounded reads, the readiness check and the watch hub compare its
 // age with their own limits. It never replaces a round where a caller needs the writes that preceded its call.
 
 import type { Clock, Millis } from '../../base/env.js';

@@ -22,7 +22,7 @@ const lookupsMin = 100;
 const pollIntervalMs = 10;
 /** The tables are listed again after this many checks, because another compaction may have ended the overlap. */
 const pollsPerTableMax = 100;
-/** LevelDB prefers its other compactions. The merger gives up if they leave it no turn for this long. */
+/** LevelDB prefers its other compactions. The merger gives up if they keep its thread busy for this long. */
 const mergeTimeoutMs = 10_000;
 /**
  * Batches can write faster than LevelDB merges. Each merged table, with up to 20 MiB below it, makes up for this much

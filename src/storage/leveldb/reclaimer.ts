@@ -99,7 +99,7 @@ export class SpaceReclaimer {
    */
   private readonly databasesToCompactFully: Set<Database>;
   private mayCompactFully = false;
-  /** A pass compacts the key range of `garbage` while the disk is not low. */
+  /** A pass reclaims the space of `garbage` while the disk is not low. */
   private isPassRunning = false;
   private endPause: (() => void) | undefined;
 
@@ -208,7 +208,10 @@ export class SpaceReclaimer {
     }
   }
 
-  /** Compacts a range of history while deletions wait, and then gives them the same time to catch up. */
+  /**
+   * Merges the overlapping tables of history, or else compacts the given range. Deletions wait meanwhile, and then get
+   * the same time to catch up.
+   */
   private async runPass(first: ByteString, last: ByteString): Promise<void> {
     const startedMs = performance.now();
     this.isPassRunning = true;

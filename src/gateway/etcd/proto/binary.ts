@@ -5,7 +5,7 @@ import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { assertNever } from '../../../base/assert.js';
 import { fromByteString, toByteString } from '../../../base/bytes.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
-import { encodeKeyValues, isStorable } from './key-values.js';
+import { encodeKeyValues, hasEncodableNumbers } from './key-values.js';
 import {
   decodeLimits,
   isOmitted,
@@ -54,7 +54,7 @@ export function encodeMessage<Name extends MessageName>(
 }
 
 function suitsFastPath(keyValues: readonly MessageInit<'KeyValue'>[]): boolean {
-  return keyValues.length >= fastKeyValuesMin && keyValues.every(isStorable);
+  return keyValues.length >= fastKeyValuesMin && keyValues.every(hasEncodableNumbers);
 }
 
 function writeFields(writer: BinaryWriter, schema: Schema, message: Readonly<AnyMessage>): void {

@@ -34,8 +34,13 @@ export function encodeEvents(events: readonly Event[]): Buffer {
   return target;
 }
 
-/** Whether the fast path can encode the key-value. That holds for every stored record. */
-export function isStorable({ create_revision = 0, mod_revision = 0, version = 0, lease = 0 }: KeyValue): boolean {
+/** Whether the fast path can encode the numbers of the key-value. That holds for every stored record. */
+export function hasEncodableNumbers({
+  create_revision = 0,
+  mod_revision = 0,
+  version = 0,
+  lease = 0,
+}: KeyValue): boolean {
   const isInRange = (number: number): boolean => number >= 0 && number <= Number.MAX_SAFE_INTEGER;
   return isInRange(create_revision) && isInRange(mod_revision) && isInRange(version) && isInRange(lease);
 }

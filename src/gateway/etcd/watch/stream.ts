@@ -145,6 +145,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
     for await (const { create_request, cancel_request, progress_request } of requests) {
       if (!this.responses.isWritable) await this.responses.waitForDrain();
       if (this.isEnded) return;
+      // The three fields are a `oneof`, so the decoder sets at most one of them.
       if (cancel_request !== undefined) this.watchers.get(cancel_request.watch_id)?.cancel();
       if (progress_request !== undefined) await this.requestProgress();
       const span = create_request && this.validateCreate(create_request);
