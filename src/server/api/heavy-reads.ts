@@ -9,6 +9,7 @@
 import { assert } from '../../base/assert.js';
 import type { Clock, DoneCallback, Millis, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { Throttle } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
 
@@ -76,8 +77,8 @@ export class HeavyReads {
   private waitingCount = 0;
   private inFlightReadBytes = 0;
   private slices: ReadSlice[] = [];
-  private isSliceScheduled = false;
-  private isStartScheduled = false;
+  private readonly sliceCall = new ScheduledCall(() => this.runSlice());
+  private readonly startCall = new ScheduledCall(() => this.startQueuedReads());
   private deadlineTimer: TimerHandle | undefined;
   private isHalted = false;
 
@@ -117,6 +118,8 @@ export class HeavyReads {
 
   halt(): void {
     this.isHalted = true;
+    this.sliceCall.halt();
+    this.startCall.halt();
     if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
   }
 
@@ -125,12 +128,7 @@ export class HeavyReads {
    * buffers.
    */
   private scheduleStart(): void {
-    if (this.isStartScheduled || this.isHalted) return;
-    this.isStartScheduled = true;
-    this.options.timers.defer(() => {
-      this.isStartScheduled = false;
-      if (!this.isHalted) this.startQueuedReads();
-    });
+    this.startCall.defer(this.options.timers);
   }
 
   /** Starts one read per caller, round-robin, until `runningReadsMax` is reached. */
@@ -187,12 +185,7 @@ export class HeavyReads {
   }
 
   private scheduleSlice(): void {
-    if (this.isSliceScheduled || this.isHalted || this.slices.length === 0) return;
-    this.isSliceScheduled = true;
-    this.options.timers.defer(() => {
-      this.isSliceScheduled = false;
-      if (!this.isHalted) this.runSlice();
-    });
+    if (this.slices.length > 0) this.sliceCall.defer(this.options.timers);
   }
 
   /** Runs pieces in FIFO order. Each read has at most one piece queued, so the reads alternate. */

@@ -6,6 +6,7 @@ import { assert, assertNever } from '../../base/assert.js';
 import type { Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
 import type { HeavyRead, SlowRead, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
@@ -92,7 +93,7 @@ export class Reads {
   private tickBudgetBytes = inlineBytesPerTickMax;
   private pendingCount = 0;
   private leaseReadCount = 0;
-  private isSliceScheduled = false;
+  private readonly sliceCall = new ScheduledCall(() => this.runSlice());
   private revisionTimer: TimerHandle | undefined;
   private deadlineTimer: TimerHandle | undefined;
   private isHalted = false;
@@ -214,6 +215,7 @@ export class Reads {
 
   halt(): void {
     this.isHalted = true;
+    this.sliceCall.halt();
     this.heavyReads.halt();
     this.diskGets.take(() => true);
     if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
@@ -263,14 +265,9 @@ export class Reads {
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
   private scheduleReadyReads(isLong = false): void {
-    if (this.isSliceScheduled || this.isHalted || this.nextReadyIndex >= this.readyReads.length) return;
-    this.isSliceScheduled = true;
-    const run = (): void => {
-      this.isSliceScheduled = false;
-      if (!this.isHalted) this.runSlice();
-    };
-    if (isLong) this.options.timers.defer(run);
-    else this.options.timers.atTickEnd(run);
+    if (this.nextReadyIndex >= this.readyReads.length) return;
+    if (isLong) this.sliceCall.defer(this.options.timers);
+    else this.sliceCall.atTickEnd(this.options.timers);
   }
 
   private runSlice(): void {

@@ -5,6 +5,7 @@
 
 import { assert } from '../../base/assert.js';
 import type { Timers } from '../../base/env.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { ClientFrame } from '../../wire/clients/requests.js';
 import { decodeClientMessageLazily } from '../../wire/clients/request-codec.js';
 import type { LazyMessage } from '../../wire/messages.js';
@@ -57,7 +58,11 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   /** The inbox of each connection, in round-robin order. */
   private readonly inboxes = new Map<Connection, Inbox>();
   private partialMessageCount = 0;
-  private isSliceScheduled = false;
+  private readonly sliceCall = new ScheduledCall(() => {
+    this.frameBudget = framesPerTickMax;
+    this.runSlice();
+    this.scheduleSlice();
+  });
   /** Whether the next slice serves small messages before large ones. */
   private servesSmallMessagesNext = true;
 
@@ -115,14 +120,7 @@ export class RequestScheduler<Connection extends ScheduledConnection> {
   }
 
   private scheduleSlice(): void {
-    if (this.isSliceScheduled || this.inboxes.size === 0) return;
-    this.isSliceScheduled = true;
-    this.options.timers.defer(() => {
-      this.isSliceScheduled = false;
-      this.frameBudget = framesPerTickMax;
-      this.runSlice();
-      this.scheduleSlice();
-    });
+    if (this.inboxes.size > 0) this.sliceCall.defer(this.options.timers);
   }
 
   /**

@@ -11,6 +11,7 @@
 
 import { assert } from '../../base/assert.js';
 import type { NodeEnv } from '../../base/env.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { ClientCommand, CommandResult, EntryTimes } from '../../kv/commands.js';
 import { catchKvorumError } from '../../kv/records/failure.js';
 import type { EntryToApply, Lookup } from '../../kv/state-machine.js';
@@ -81,7 +82,9 @@ export class Applier {
   /** The current entry has yielded to the event loop. */
   private hasYielded = false;
   /** A timer will run a slice. It may outlast the stage in which it was set. */
-  private isSliceScheduled = false;
+  private readonly sliceCall = new ScheduledCall(() => {
+    if (this.stage !== 'halted') this.runSlice();
+  });
   private onStopped: (() => void) | undefined;
 
   constructor(context: ApplierContext, host: ApplierHost) {
@@ -131,14 +134,9 @@ export class Applier {
 
   /** Applies at the end of the current tick. With `isLong`, yields to the event loop first. */
   private scheduleSlice(isLong = false): void {
-    if (this.isSliceScheduled || this.stage !== 'applying') return;
-    this.isSliceScheduled = true;
-    const run = (): void => {
-      this.isSliceScheduled = false;
-      if (this.stage !== 'halted') this.runSlice();
-    };
-    if (isLong) this.context.env.timers.defer(run);
-    else this.context.env.timers.atTickEnd(run);
+    if (this.stage !== 'applying') return;
+    if (isLong) this.sliceCall.defer(this.context.env.timers);
+    else this.sliceCall.atTickEnd(this.context.env.timers);
   }
 
   private runSlice(): void {

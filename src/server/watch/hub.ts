@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.js';
 import type { Clock, Millis, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import { sharedEncodingBytesMin, LruValueCache } from '../../base/sharing.js';
 import type { Revision } from '../../kv/commands.js';
 import { subRevisionMax } from '../../kv/records/schema.js';
@@ -95,7 +96,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   private syncedWatcherCount = 0;
   private bufferedBytes = 0;
   private streamReadCount = 0;
-  private isDeliveryScheduled = false;
+  private readonly deliveryCall = new ScheduledCall(() => this.deliverNewRevisions());
   private nextProgressIndex = 0;
   private progressTimer: TimerHandle | undefined;
   private lastProgress: { readonly revision: Revision; readonly state: string; readonly payload: Payload } | undefined;
@@ -165,7 +166,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
 
   /** Called when the state machine has applied more entries. */
   onEntriesApplied(): void {
-    if (this.isHalted || this.isDeliveryScheduled) return;
+    if (this.isHalted || this.deliveryCall.isPending) return;
     if (this.watchers.length > 0) this.deliverNewRevisions();
     else this.syncedRevision = this.options.stateMachine.revision;
   }
@@ -173,6 +174,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
   /** Ends all watches when the replica stops. Clients resume them on another node. */
   halt(): void {
     this.isHalted = true;
+    this.deliveryCall.halt();
     this.catchUp.halt();
     for (const timer of [this.progressTimer, this.memoryRetryTimer])
       if (timer !== undefined) this.options.timers.clear(timer);
@@ -229,15 +231,7 @@ export class WatchHub implements StreamTopic, WatcherOwner {
       }
     }
     this.catchUp.onRevisionAdvanced(this.syncedRevision - startRevision, changes);
-    if (this.syncedRevision < stateMachine.revision) this.deliverLater();
-  }
-
-  private deliverLater(): void {
-    this.isDeliveryScheduled = true;
-    this.options.timers.defer(() => {
-      this.isDeliveryScheduled = false;
-      if (!this.isHalted) this.deliverNewRevisions();
-    });
+    if (this.syncedRevision < stateMachine.revision) this.deliveryCall.defer(this.options.timers);
   }
 
   /** Makes all watchers unsynced, because the revisions that they need next are no longer in memory. */

@@ -8,6 +8,7 @@
 import { assert } from '../../base/assert.js';
 import type { Clock, Disk, DoneCallback, EventReporter, TimerHandle, NodeTimers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { LogEntry, LogIndex, RecoveredState, Term } from '../../raft/types.js';
 import type { StorageEvent } from '../events.js';
 import { BatchEncoder } from './encoder.js';
@@ -132,7 +133,7 @@ export class Wal {
   private appendedIndex: LogIndex;
   /** Entries up to here are durable and part of the log as appended: they may be read. */
   private readableIndex: LogIndex;
-  private isFlushScheduled = false;
+  private readonly flushCall = new ScheduledCall(() => this.flush());
   private idleTimer: TimerHandle | undefined;
   private lastAppendMs: number;
   /** An empty batch is due after the last one. */
@@ -287,12 +288,7 @@ export class Wal {
 
   /** Defers the write, so that all appends of this event-loop tick share one batch. */
   private deferFlush(): void {
-    if (this.isFlushScheduled) return;
-    this.isFlushScheduled = true;
-    this.options.timers.atTickEnd(() => {
-      this.isFlushScheduled = false;
-      this.flush();
-    });
+    this.flushCall.atTickEnd(this.options.timers);
   }
 
   /** Starts the next batch if there is something to write and none is in progress. */
