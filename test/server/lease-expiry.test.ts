@@ -62,6 +62,14 @@ test('the next entry follows as soon as the previous one is applied, and never e
   expect(state.lastIndex).toBe(3);
 });
 
+test('the next entry leaves the log idle until the end of the tick, when queued writes are proposed', () => {
+  const { time, state, proposer } = expiringLeader();
+  proposer.onIndexApplied(1);
+  expect(state.lastIndex).toBe(1);
+  time.run(0);
+  expect(state.lastIndex).toBe(2);
+});
+
 test('a lease that became due after the entry waits for a heartbeat', () => {
   const { time, state, clock, proposer, apply } = expiringLeader();
   state.leaseDeadlineMs = ++clock.timeMs;
@@ -110,23 +118,4 @@ test('an entry takes one round trip, a renewal between entries holds, and a new 
   await cluster.advance(1_000);
   expect(await kv.leases()).toMatchObject([{ id: renewed, keys: keysPerLease }]);
   cluster.check();
-});
-
-test('writes get between the entries although each entry keeps the log busy', async () => {
-  const [leaseCount, ttlMs] = [20, 1_000];
-  const limit = vi.spyOn(kvLimits, 'commandKeysMax', 'get').mockReturnValue(2 as never);
-  onTestFinished(() => limit.mockRestore());
-  await using cluster = await testCluster({ seed: 1, nodes: 1 });
-  const kv = cluster.client();
-  await kv.put('opens the session', '');
-  const leases = await Promise.all(Array.from({ length: leaseCount }, () => kv.grantLease({ ttlMs })));
-  let revision = 0;
-  for (const lease of leases) ({ revision } = await kv.put(`${lease}`, '', { lease }));
-  const untilMs = cluster.now + 2 * ttlMs;
-  await cluster.waitFor(() => cluster.status(cluster.leader).revision !== revision, { timeoutMs: 2 * ttlMs });
-  const before = cluster.status(cluster.leader).revision ?? NaN;
-  expect(before - revision).toBeLessThan(leaseCount / 2);
-  expect((await kv.put('between', '')).revision - before).toBeLessThanOrEqual(3);
-  await cluster.advance(untilMs - cluster.now);
-  expect(await kv.leases()).toEqual([]);
 });

@@ -41,7 +41,7 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
   };
   const quota = new StoreQuota(context, () => bench.write());
   const freeSpace = { checkWrite: () => undefined, hasLogSpaceForDeletes: () => true };
-  const replica = { context, quota, freeSpace, acceptsWrites: () => true };
+  const replica = { context, quota, freeSpace, readBarrier: {}, acceptsWrites: () => true };
   const { requests, proposals } = new RequestService(replica as never, {} as never);
   /** The error code with which the leader rejects the write, or `proposed`. The write stays pending. */
   const queue = (operation: ClientOperation, sequence = 2): string => {
