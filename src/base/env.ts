@@ -74,6 +74,11 @@ export interface DiskFile {
   read(offset: number, length: number, done: (error: Error | undefined, bytes: Uint8Array) => void): void;
   /** Writes the parts consecutively from `offset`. Success means that every byte was written. */
   write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void;
+  /**
+   * Writes the parts before it returns, if they are so small that this is faster than `write`. Otherwise it writes
+   * nothing and returns false. Throws on failure.
+   */
+  writeIfSmall?(offset: number, parts: readonly Uint8Array[]): boolean;
   /** Like `write`, but blocks the event loop. Use it only during startup. */
   writeSync(offset: number, bytes: Uint8Array): void;
   /** Makes the file's data, and a changed length, durable (fdatasync). */

@@ -109,6 +109,8 @@ function guardFile(file: DiskFile, runGuarded: ErrorBoundary, calls: StorageCall
     readSync: (offset, length) => calls.timeBlocking('read of', path, () => file.readSync(offset, length)),
     read: (offset, length, done) => call('read of', path, (end) => file.read(offset, length, end), done),
     write: (offset, parts, done) => call('write to', path, (end) => file.write(offset, parts, end), done),
+    writeIfSmall: (offset, parts) =>
+      calls.timeBlocking('write to', path, () => file.writeIfSmall?.(offset, parts) === true),
     writeSync: (offset, bytes) => calls.timeBlocking('write to', path, () => file.writeSync(offset, bytes)),
     sync: (done) => call('sync of', path, (end) => file.sync(end), done),
     syncSync: () => calls.timeBlocking('sync of', path, () => file.syncSync()),

@@ -16,18 +16,22 @@ import {
   write,
   writeFileSync,
   writeSync,
+  writev,
+  writevSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { DiskFile } from '../../src/base/env.js';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
-import type { WriteSyscalls } from '../../src/storage/disk/node-file.js';
+import { NodeFile, type WriteSyscalls } from '../../src/storage/disk/node-file.js';
+import { guardDisk } from '../../src/server/error-boundary.js';
 import { createWal, openWal, type Wal } from '../../src/storage/wal/wal.js';
+import { until } from '../waiting.js';
 import { World } from './wal-world.js';
 
 type Written = (error: Error | null, bytes: number) => void;
@@ -51,6 +55,8 @@ const shortCalls = {
     return writeSync(descriptor, bytes, 0, Math.min(bytes.length, system.bytesMax), at);
   },
 } as unknown as WriteSyscalls;
+
+const smallEntry = { index: 1, term: 1, kind: 'command', payload: Buffer.alloc(20) } as const;
 
 let root: string;
 let disk: NodeDisk;
@@ -226,18 +232,7 @@ describe('NodeDisk', () => {
   });
 
   it('can hold a WAL', async () => {
-    const options = {
-      ...new World(1).options(),
-      disk,
-      timers: {
-        set: (delayMs: number, callback: () => void) => setTimeout(callback, delayMs),
-        clear: (handle: unknown) => clearTimeout(handle as NodeJS.Timeout),
-        defer: (callback: () => void) => void setImmediate(callback),
-        atTickEnd: (callback: () => void) => void setImmediate(callback),
-      },
-      segmentBytes: 65_536,
-      onFailure: (error: Error) => expect.unreachable(error.message),
-    };
+    const options = walOptions(disk);
     createWal(options, { entries: [] });
     const { wal } = openWal(options);
     const entry = (index: number, bytes: number) =>
@@ -254,7 +249,56 @@ describe('NodeDisk', () => {
     expect(recoveredState.log.lastIndex).toBe(180);
     await close(reopened);
   });
+
+  it('starts the sync of a small WAL batch before the rest of the tick runs', async () => {
+    const endOfTick: (() => void)[] = [];
+    const plain = walOptions(guardDisk(disk, (run) => run()));
+    const options = { ...plain, timers: { ...plain.timers, atTickEnd: (run: () => void) => void endOfTick.push(run) } };
+    createWal(options, { entries: [] });
+    const { wal } = openWal(options);
+    const sync = vi.spyOn(NodeFile.prototype, 'sync');
+    onTestFinished(() => sync.mockRestore());
+    const done = vi.fn();
+    wal.append({ entries: [smallEntry] }, done);
+    endOfTick.shift()?.();
+    expect(sync).toHaveBeenCalledOnce();
+    expect(done).not.toHaveBeenCalled();
+    await until(() => done.mock.calls.length === 1, 'the sync');
+    const closed = close(wal);
+    endOfTick.shift()?.();
+    await closed;
+  });
+
+  it('fails a WAL whose small write fails, and does not acknowledge it', async () => {
+    const [onFailure, done] = [vi.fn(), vi.fn()];
+    const options = { ...walOptions(disk), onFailure };
+    createWal(options, { entries: [] });
+    const syscalls = { write, writev, writevSync };
+    const { wal } = openWal({ ...options, disk: new NodeDisk(root, syscalls) });
+    syscalls.writevSync = (): never => {
+      throw Object.assign(new Error('I/O error'), { code: 'EIO' });
+    };
+    wal.append({ entries: [smallEntry] }, done);
+    await expect(close(wal)).rejects.toMatchObject({ code: 'DISK', message: expect.stringContaining('EIO') as string });
+    expect(onFailure).toHaveBeenCalledOnce();
+    expect(done).not.toHaveBeenCalled();
+  });
 });
+
+function walOptions(walDisk: Disk) {
+  return {
+    ...new World(1).options(),
+    disk: walDisk,
+    timers: {
+      set: (delayMs: number, callback: () => void) => setTimeout(callback, delayMs),
+      clear: (handle: unknown) => clearTimeout(handle as NodeJS.Timeout),
+      defer: (callback: () => void) => void setImmediate(callback),
+      atTickEnd: (callback: () => void) => void setImmediate(callback),
+    },
+    segmentBytes: 65_536,
+    onFailure: (error: Error) => expect.unreachable(error.message),
+  };
+}
 
 function close(wal: Wal): Promise<unknown> {
   return promised((done) => wal.close(done));

@@ -100,10 +100,17 @@ export class NodeFile implements DiskFile {
       process.nextTick(done, closedError);
       return;
     }
-    let bytes = 0;
-    for (const part of parts) bytes += part.length;
-    if (bytes < poolWriteBytesMin) this.writeInline(offset, parts, done);
+    if (isSmallWrite(parts)) this.writeInline(offset, parts, done);
     else this.writeInPool(offset, parts, done);
+  }
+
+  writeIfSmall(offset: number, parts: readonly Uint8Array[]): boolean {
+    if (!isSmallWrite(parts)) return false;
+    withDiskError('write to', this.path, offset, () => {
+      this.ioTracker.assertOpen(this);
+      this.writeAll(offset, parts);
+    });
+    return true;
   }
 
   writeSync(offset: number, bytes: Uint8Array): void {
@@ -205,6 +212,12 @@ export class NodeFile implements DiskFile {
 /** Smaller writes are made on the calling thread. */
 const poolWriteBytesMin = 65_536;
 const emptyBytes = new Uint8Array(0);
+
+function isSmallWrite(parts: readonly Uint8Array[]): boolean {
+  let bytes = 0;
+  for (const part of parts) bytes += part.length;
+  return bytes < poolWriteBytesMin;
+}
 
 /** What is left of the parts after their first `bytes` bytes. */
 function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {

@@ -4,7 +4,7 @@
 
 import { assert } from '../../base/assert.js';
 import { DurationHistogram } from '../../base/histogram.js';
-import type { Clock } from '../../base/env.js';
+import type { Clock, DiskFile, DoneCallback } from '../../base/env.js';
 import type { HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { BatchEncoder } from './encoder.js';
 import { commitFrameBytes, frameBytes, segmentHeaderBytes, startFrameBytes } from './format.js';
@@ -251,7 +251,7 @@ export class WalWriter {
     this.sequence++;
     this.chainChecksum = chainChecksum;
     this.commitIndex = commitIndex;
-    active.file.write(offset, parts, (writeError) => {
+    writeWithoutDelay(active.file, offset, parts, (writeError) => {
       if (writeError !== undefined) {
         this.failWrite('write to', active.path, offset, writeError);
         return;
@@ -287,6 +287,21 @@ export class WalWriter {
     this.isStopped = true;
     this.options.onFailure(error);
   }
+}
+
+/**
+ * Like `file.write`, but calls `done` before it returns if the write is small. The sync then starts at once, and
+ * runs beside the rest of the tick, in which a follower applies the previous entry.
+ */
+function writeWithoutDelay(file: DiskFile, offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
+  let isWritten: boolean;
+  try {
+    isWritten = file.writeIfSmall?.(offset, parts) === true;
+  } catch (error) {
+    return done(error as Error);
+  }
+  if (isWritten) done(undefined);
+  else file.write(offset, parts, done);
 }
 
 /** The encoded size of a WAL write. */
