@@ -86,7 +86,7 @@ export const scrubMutants: readonly Mutant[] = [
     'SC10',
     'deletions get no time between two passes',
     [reclaimer, 'if (this.isUrgent) return;', 'if (startedMs >= 0) return;'],
-    [gateTest, 'the next pass waits for as long as it took'],
+    [gateTest, 'the next pass waits for 1.5 times as long'],
   ),
   mutant(
     'SC11',

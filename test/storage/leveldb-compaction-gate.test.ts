@@ -136,14 +136,14 @@ test('reads continue while a batch waits for a compaction', async () => {
   expect(await read()).toEqual([Buffer.alloc(1), Buffer.alloc(1)]);
 });
 
-test('deletions are delayed during a pass, and the next pass waits for as long as it took', async () => {
+test('deletions are delayed during a pass, and the next pass waits for 1.5 times as long', async () => {
   const release = await holdCompaction(reclaimGarbage);
   expect(store.delaysDeletions()).toBe(true);
   vi.advanceTimersByTime(5_000);
   release();
   await passEnded();
   reclaimGarbage();
-  await vi.advanceTimersByTimeAsync(4_999);
+  await vi.advanceTimersByTimeAsync(7_499);
   expect([calls, store.delaysDeletions()]).toEqual(['cC', false]);
   await vi.advanceTimersByTimeAsync(1);
   expect(store.delaysDeletions()).toBe(true);

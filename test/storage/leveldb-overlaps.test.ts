@@ -46,12 +46,18 @@ test.each([
   expect(overlaps.map(({ firstKey, lastKey }) => firstKey + lastKey).join(' ')).toBe(expected);
 });
 
-test.for<[string, { mibPerTable(tablesLeft: number): number; isStuck?: boolean; result: [boolean, number] }]>([
+test.for<
+  [
+    string,
+    { mibPerTable(tablesLeft: number): number; isStuck?: boolean; mergesLast?: boolean; result: [boolean, number] },
+  ]
+>([
   ['keeps up with 8 MiB per table', { mibPerTable: () => 8, result: [true, 0] }],
   ['gives up once it lags by 64 MiB', { mibPerTable: () => 24, result: [false, 7] }],
   ['saves nothing up in quiet times', { mibPerTable: (left: number) => (left > 4 ? 0 : 80), result: [false, 3] }],
+  ['counts the tables that LevelDB merges by itself', { mibPerTable: () => 8, mergesLast: true, result: [true, 0] }],
   ['gives up after 10 s without a merged table', { mibPerTable: () => 0, isStuck: true, result: [false, 12] }],
-])('a merge %s', async ([, { mibPerTable, isStuck = false, result }], { onTestFinished }) => {
+])('a merge %s', async ([, { mibPerTable, isStuck = false, mergesLast = false, result }], { onTestFinished }) => {
   const location = mkdtempSync(join(tmpdir(), 'kvorum-overlaps-'));
   vi.useFakeTimers({ toFake: ['performance'] });
   onTestFinished(() => (vi.useRealTimers(), rmSync(location, { recursive: true })));
@@ -66,9 +72,10 @@ test.for<[string, { mibPerTable(tablesLeft: number): number; isStuck?: boolean; 
   const isMerged = await mergeOverlaps({
     database: { location, getProperty, approximateSize: () => Promise.resolve(0) } as unknown as Database,
     getMany: () => {
+      if (numbers.length === 0) return Promise.resolve();
       vi.advanceTimersByTime(9_000);
       writtenBytes += mibPerTable(numbers.length) * mebibyte;
-      if (!isStuck) rmSync(join(location, `${numbers.shift()}.ldb`));
+      if (!isStuck) rmSync(join(location, `${mergesLast ? numbers.pop() : numbers.shift()}.ldb`));
       return Promise.resolve();
     },
     compactKey: () => Promise.reject(new Error('no compaction is expected')),

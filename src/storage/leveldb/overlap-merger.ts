@@ -49,18 +49,28 @@ export interface OverlapMergerHost {
 export async function mergeOverlaps(host: OverlapMergerHost): Promise<boolean> {
   let deadlineMs = performance.now() + mergeTimeoutMs;
   let matchedBytes = host.writtenBytes();
+  /** The overlapping tables of all levels. Each counts as progress when it is gone, even if LevelDB chose it itself. */
+  let pending = new Set<number>();
+  const onMerged = (number: number): void => {
+    pending.delete(number);
+    deadlineMs = performance.now() + mergeTimeoutMs;
+    matchedBytes = Math.min(matchedBytes + bytesPerMergedTable, host.writtenBytes());
+  };
   for (let level = 0; level < levelCount - 1;) {
     await untilUnlocked(host.database);
-    const overlaps = findOverlaps(parseTableList(host.database.getProperty('leveldb.sstables')), level);
+    const levels = parseTableList(host.database.getProperty('leveldb.sstables'));
+    const listed = new Set(levels.flat().map(({ number }) => number));
+    for (const number of pending) if (!listed.has(number)) onMerged(number);
+    const overlapsByLevel = levels.map((_, each) => findOverlaps(levels, each));
+    pending = new Set(overlapsByLevel.flat().map(({ table }) => table.number));
+    const overlaps = overlapsByLevel[level] ?? [];
     if (overlaps.length === 0) level++;
     for (const overlap of overlaps) {
       if (host.isCancelled() || performance.now() >= deadlineMs) return false;
       if (host.writtenBytes() - matchedBytes > lagBytesMax) return false;
-      // The compaction of an earlier table may have included this one.
-      if (await isRemoved(host.database, overlap.table)) continue;
-      if (!(await mergeTable(host, overlap))) break;
-      deadlineMs = performance.now() + mergeTimeoutMs;
-      matchedBytes = Math.min(matchedBytes + bytesPerMergedTable, host.writtenBytes());
+      // The list is outdated if another compaction has removed this table.
+      if ((await isRemoved(host.database, overlap.table)) || !(await mergeTable(host, overlap))) break;
+      onMerged(overlap.table.number);
     }
   }
   return true;

@@ -77,6 +77,11 @@ const fullCompactionFreeBytesMin = 4 * compactionSliceBytesMax;
 const boundaryKeyPrefixBytes = 4_096 + 32;
 /** How often that search checks whether LevelDB has meanwhile shrunk the range, which would leave nothing to find. */
 const probesPerSizeCheck = 64;
+/**
+ * The pause after a merge, as a multiple of its duration. A merge is faster than slices, so with an equal pause it would
+ * rewrite the live history more often and take more CPU time.
+ */
+const pauseToMergeRatio = 1.5;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
@@ -210,20 +215,22 @@ export class SpaceReclaimer {
 
   /**
    * Merges the overlapping tables of history, or else compacts the given range. Deletions wait meanwhile, and then get
-   * the same time to catch up.
+   * at least the same time to catch up.
    */
   private async runPass(first: ByteString, last: ByteString): Promise<void> {
     const startedMs = performance.now();
+    let isMerged: boolean;
     this.isPassRunning = true;
     try {
-      if (!(await this.mergeHistory())) await this.compactInSlices(this.historyDatabase, first, last);
+      isMerged = await this.mergeHistory();
+      if (!isMerged) await this.compactInSlices(this.historyDatabase, first, last);
     } finally {
       this.isPassRunning = false;
     }
     if (this.isUrgent) return;
     await new Promise<void>((resolve) => {
       this.endPause = resolve;
-      setTimeout(resolve, performance.now() - startedMs).unref();
+      setTimeout(resolve, (isMerged ? pauseToMergeRatio : 1) * (performance.now() - startedMs)).unref();
     });
   }
 
