@@ -120,7 +120,10 @@ export interface ServerOptions {
    * off.
    */
   readonly audit?: AuditConfig | undefined;
-  /** Wraps the node's disk access, for example to inject faults. Does not affect the LevelDB store. */
+  /**
+   * Wraps the node's disk access, for example to inject faults. Does not affect the LevelDB store. A wrapped file
+   * without `writeIfSmall` receives all writes of the log through `write`.
+   */
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Only for `kvorum chaos`: the directory where the node records how far each file is synced. */
   readonly chaosFolder?: string;

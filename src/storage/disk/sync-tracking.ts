@@ -162,10 +162,20 @@ class TrackedFile implements DiskFile {
   }
 
   write(offset: number, parts: readonly Uint8Array[], done: DoneCallback): void {
+    this.beforeWrite(offset, parts);
+    this.file.write(offset, parts, done);
+  }
+
+  /** If the write is not small, `write` follows and records the same range again. */
+  writeIfSmall(offset: number, parts: readonly Uint8Array[]): boolean {
+    this.beforeWrite(offset, parts);
+    return this.file.writeIfSmall?.(offset, parts) === true;
+  }
+
+  private beforeWrite(offset: number, parts: readonly Uint8Array[]): void {
     let end = offset;
     for (const part of parts) end += part.length;
     this.offsets.beforeWrite(offset, end, parts);
-    this.file.write(offset, parts, done);
   }
 
   writeSync(offset: number, bytes: Uint8Array): void {
