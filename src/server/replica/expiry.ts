@@ -98,8 +98,8 @@ export class ExpiryProposer {
     if (deadlineMs > entry.clusterTimeMs) return;
     // Queued writes are proposed at the end of this tick, but only if the log is idle.
     this.context.env.timers.defer(() => {
-      if (this.isHalted || this.entryInFlight !== entry) return;
-      this.entryInFlight = undefined;
+      if (this.isHalted) return;
+      if (this.entryInFlight === entry) this.entryInFlight = undefined;
       this.proposeIfDue();
     });
   }
