@@ -192,14 +192,13 @@ try {
   const machine = describeMachine();
   const title = `kvorum ${kvorum.version} beside ${peer.name} ${peer.version}, ${machineName()}`;
   console.log([title, ...tableOf(rows)].join('\n'));
-  if (peer.mayReadStale === true) {
-    console.log(`Only kvorum's and etcd's gets are linearizable. Those of ${peer.name} may be stale.`);
-  }
+  const caveat = peer.mayReadStale === true ? `gets of ${peer.name} may be stale` : undefined;
+  if (caveat !== undefined) console.log(`Only kvorum's and etcd's gets are linearizable: ${caveat}.`);
   mkdirSync(values.out, { recursive: true });
   const versions = { kvorum: kvorum.version, [values.beside]: peer.version };
   const file = join(values.out, values.beside);
-  writeFileSync(`${file}.json`, `${JSON.stringify({ machine, versions, rounds, seconds, rows }, null, 1)}\n`);
-  writeFileSync(`${file}.svg`, drawRatios(rows, title));
+  writeFileSync(`${file}.json`, `${JSON.stringify({ machine, versions, caveat, rounds, seconds, rows }, null, 1)}\n`);
+  writeFileSync(`${file}.svg`, drawRatios(rows, caveat === undefined ? title : `${title}; ${caveat}`));
 } finally {
   await cleanUpAll();
 }
