@@ -44,6 +44,13 @@ test('the next priority takes over while the highest is down', () => {
   expect(leader.run(100)).toEqual(['n3', 30]);
 });
 
+test('the highest priority takes over directly if it announced itself a moment after a lower one', () => {
+  const leader = Object.assign(new Leader(), { priorities: { n3: 1 } });
+  leader.run(0);
+  Object.assign(leader, { priorities: { n2: 9, n3: 1 } });
+  expect(leader.run(100)).toEqual(['n2', 30]);
+});
+
 test('the wait doubles up to an hour, and returns to 30 s two hours after the last failure', () => {
   const leader = new Leader();
   const waits = Array.from({ length: 10 }, () => {

@@ -119,14 +119,18 @@ export class PriorityPolicy {
     // A rollout restarts one member after another. The leadership moves once, after the last of them.
     const isCalm = nowMs - this.lastUnrestMs >= this.settleMs;
     let best: { readonly nodeId?: NodeId; readonly priority: number } = { priority: ownPriority };
+    let imminentPriority = 0;
     for (const [nodeId, { wellConnectedAtMs, fitSinceMs = Infinity }] of this.historyByVoter) {
       if (wellConnectedAtMs < nowMs) continue;
       const priority = this.announcementOf(nodeId, nowMs)?.priority ?? 0;
       const backOffFactor = Math.min(2 ** (this.countFailures(nodeId, nowMs) - 1), backOffFactorMax);
       const waitMs = this.settleMs * Math.max(backOffFactor, isCalm ? 1 : unrestFactorMax);
-      if (priority > best.priority && nowMs - fitSinceMs >= waitMs) best = { nodeId, priority };
+      const remainingMs = fitSinceMs + waitMs - nowMs;
+      if (priority > best.priority && remainingMs <= 0) best = { nodeId, priority };
+      if (remainingMs <= this.announcementLifetimeMs) imminentPriority = Math.max(imminentPriority, priority);
     }
-    return best.nodeId;
+    // The voter that returned last is fit only from its first announcement, a moment after the others were calm.
+    return imminentPriority > best.priority ? undefined : best.nodeId;
   }
 
   /** Forgets the nodes that are no longer members. */
