@@ -4,15 +4,20 @@ export class PerTickCounter {
   /** The most calls of `count` within one tick. */
   highest = 0;
   private current = 0;
+  private tickNumber = 0;
 
   count(): void {
-    if (this.current === 0) setImmediate(() => (this.current = 0));
+    if (this.current === 0) setImmediate(() => ([this.current, this.tickNumber] = [0, this.tickNumber + 1]));
     this.highest = Math.max(this.highest, ++this.current);
   }
 
-  /** A key-value that calls `count` each time it is encoded. */
+  /** A key-value that calls `count` once in each tick in which an encoder reads it, however often it does so. */
   countingRecord(): { readonly version: number } {
-    const count = (): void => this.count();
+    let countedInTick = -1;
+    const count = (): void => {
+      if (countedInTick !== this.tickNumber) this.count();
+      countedInTick = this.tickNumber;
+    };
     return {
       get version() {
         count();
