@@ -18,13 +18,13 @@ export const rangeMutants: readonly Mutant[] = [
   {
     id: 'RANGE2',
     name: 'known spans outlive a failed batch',
-    test: inStorage('no span outlives a failed batch'),
+    test: inStorage('no span outlives a failed batch, which LevelDB may have applied'),
     edits: [{ file: knownSpans, find: '    this.clear();\n', replace: '' }],
   },
   {
     id: 'RANGE3',
     name: 'batches do not report to the known spans',
-    test: inStorage('a known span follows the batches'),
+    test: inStorage('a known span follows the batches and needs no iterator'),
     edits: [{ file: 'storage/leveldb/store.ts', find: 'new Batch(main, knownSpans)', replace: 'new Batch(main)' }],
   },
   {
@@ -54,7 +54,7 @@ export const rangeMutants: readonly Mutant[] = [
   {
     id: 'RANGE7',
     name: 'a range evicts keys from the cache',
-    test: inStateMachine('evicts nothing from the cache'),
+    test: inStateMachine('evicts nothing from the cache, and leaves space for other keys'),
     edits: [
       {
         file: keyCache,

@@ -110,7 +110,10 @@ export const readLevelMutants: readonly Mutant[] = [
   {
     id: 'V10',
     name: 'the state counts as fresh from the end of a round',
-    test: { file: 'test/server/reads.test.ts', name: 'make the state fresh as of the request of their round' },
+    test: {
+      file: 'test/server/reads.test.ts',
+      name: 'make the state fresh as of the request of their round, once its index is applied',
+    },
     edits: [
       {
         file: 'server/replica/freshness-clock.ts',

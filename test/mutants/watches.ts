@@ -189,7 +189,10 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W15',
     name: 'a record of history is taken for the next of its revision although its key shows a gap',
-    test: { file: 'test/kv/history-page.test.ts', name: 'records keep their positions' },
+    test: {
+      file: 'test/kv/history-page.test.ts',
+      name: 'records keep their positions where others of their revision were removed',
+    },
     edits: [
       { file: 'kv/reading/history-page.ts', find: 'byte < 0x80 ? last === byte : last >= 0x80', replace: 'true' },
     ],
@@ -197,7 +200,10 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W16',
     name: 'a page of history ends at the first record whose position cannot be inferred',
-    test: { file: 'test/kv/history-page.test.ts', name: 'a page has the positions of its records' },
+    test: {
+      file: 'test/kv/history-page.test.ts',
+      name: 'a page has the positions of its records, and needs a second read only if revisions were skipped',
+    },
     edits: [
       {
         file: 'kv/reading/history-page.ts',
@@ -215,7 +221,10 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W18',
     name: 'an etcd watch that waited for the rate limit is never reported as created',
-    test: { file: 'test/gateway/etcd/auth.slow.test.ts', name: 'watches beyond the rate limit' },
+    test: {
+      file: 'test/gateway/etcd/auth.slow.test.ts',
+      name: 'watches beyond the rate limit of their user are created later',
+    },
     edits: [{ file: 'gateway/watches.ts', find: 'opening.transport?.ignoresProgress === true', replace: 'false' }],
   },
 ];
