@@ -68,7 +68,7 @@ install_programs() {
 install_release_programs() {
   install_programs &&
     apt_install rabbitmq-server:rabbitmq-server kcat:kcat pg_lsclusters:postgresql golang-go golang-etcd-server-dev \
-      python3-etcd3 nghttp:nghttp2-client &&
+      python3-etcd3 h2load:nghttp2-client &&
     conda_install rclone rclone=1.73
 }
 
