@@ -1,5 +1,6 @@
 // Runs a few mutants for real, so that the mutation runner is known to work. Needs the build.
 
+import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { runMutant } from './runner.js';
 import { mutants } from './list.js';
@@ -29,6 +30,18 @@ describe('the mutation runner', () => {
     const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace: 'let granted = 0 + 0;' }];
     const { verdict, seeds } = await runMutant({ id: 'X', name: 'nothing', edits }, { ...options, seedsMax: 1 });
     expect({ verdict, seeds }).toEqual({ verdict: 'survived', seeds: 1 });
+  });
+
+  test('stops searching if the run of the unmutated build ends without a result', async () => {
+    const edits = [{ file: 'raft/quorum.ts', find: 'let granted = 0;', replace: 'let granted = JSON.parse("");' }];
+    const make = (mutant: Mutant): string => builds.make(mutant);
+    const original = join(builds.directory, 'missing');
+    const withoutOriginal = Object.assign(Object.create(builds) as MutantBuilds, { make, original });
+    const result = await runMutant(
+      { id: 'X', name: 'throws', edits },
+      { ...options, builds: withoutOriginal, seedsMax: 2 },
+    );
+    expect(result).toMatchObject({ verdict: 'failed', seeds: 1, unsoundSeeds: [] });
   });
 
   test('kills by a test that fails with the mutant and passes without it', async () => {

@@ -49,22 +49,20 @@ interface SeedReport {
   readonly violation?: { readonly id: string; readonly where: string; readonly message: string };
 }
 
+/** The last report of a child process, or `ended` if the process crashed or was killed. */
+type SeedsResult = SeedReport | 'ended' | undefined;
+
+const endedMessage = 'the child process ended without a result';
 const childPath = fileURLToPath(new URL('seeds.js', import.meta.url));
 /** A seed takes about a second, so one that takes this long has hung. */
 const seedTimeoutMs = 180_000;
 
 const children = new Set<ChildProcess>();
 
-/** Caches whether the unmutated build passes a seed, since many mutants share one. */
-const passes = new Map<string, Promise<boolean>>();
+/** Caches the result of the unmutated build by directory and seed, since many mutants share a seed. */
+const unmutatedResults = new Map<string, Promise<SeedsResult>>();
 /** Caches the titles that pass without a mutant, by test file and requested titles. */
 const passingTests = new Map<string, Promise<Set<string>>>();
-
-function once(what: string, run: () => Promise<boolean>): Promise<boolean> {
-  const passed = passes.get(what) ?? run();
-  passes.set(what, passed);
-  return passed;
-}
 
 /** Kills all running child processes. */
 export function stopMutantRuns(): void {
@@ -98,10 +96,12 @@ export async function runMutant(mutant: Mutant, options: RunOptions): Promise<Mu
     for (const [from, to] of ranges) {
       for (let next = from; next < to;) {
         const last = await runSeeds(directory, next, to - next, () => options.onProgress(mutant, ++seeds));
-        if (last === 'ended') return end('failed', { seeds, message: 'the child process ended by itself' });
+        if (last === 'ended') return end('failed', { seeds, message: endedMessage });
         const violation = last?.violation;
         if (last === undefined || violation === undefined) break;
-        if (await once(`seed ${last.seed}`, () => isSound(builds, last.seed))) {
+        const unmutated = await runUnmutatedSeed(builds, last.seed);
+        if (unmutated === 'ended' || unmutated === undefined) return end('failed', { seeds, message: endedMessage });
+        if (unmutated.violation === undefined) {
           const { id: promise, message } = violation;
           return end('killed', { seeds, seed: last.seed, violation: promise, message });
         }
@@ -144,22 +144,15 @@ async function runKillingTest(
   }
 }
 
-/** Whether the unmutated build satisfies every invariant on the seed. */
-async function isSound({ original }: MutantBuilds, seed: number): Promise<boolean> {
-  const report = await runSeeds(original, seed, 1, () => undefined);
-  return report !== 'ended' && report !== undefined && report.violation === undefined;
+function runUnmutatedSeed({ original }: MutantBuilds, seed: number): Promise<SeedsResult> {
+  const key = `${original} ${seed}`;
+  const result = unmutatedResults.get(key) ?? runSeeds(original, seed, 1, () => undefined);
+  unmutatedResults.set(key, result);
+  return result;
 }
 
-/**
- * Runs the seeds in a child process and returns its last report, or `ended` if it exited without one (e.g. it
- * was killed).
- */
-function runSeeds(
-  directory: string,
-  first: number,
-  count: number,
-  onSeed: () => void,
-): Promise<SeedReport | 'ended' | undefined> {
+/** Runs the seeds in a child process, until one violates an invariant. */
+function runSeeds(directory: string, first: number, count: number, onSeed: () => void): Promise<SeedsResult> {
   return new Promise((resolve) => {
     const child = fork(childPath, [directory, String(first), String(count)], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
