@@ -9,8 +9,9 @@ import { longestFiles, tierPatterns } from './test/tiers.js';
 import { testTimeoutMs } from './test/waiting.js';
 import { workerCount } from './test/workers.js';
 
-// Tests connect only to their own servers. With this variable, each of the thousands of Node processes that they
-// start would first parse the certificates, which takes longer than a short command does.
+// With this variable, each of the thousands of Node processes that the tests start would first parse the certificates,
+// which takes longer than a short command does. Only the test of package managers needs them, to reach the registry.
+process.env['REGISTRY_CA_FILE'] ??= process.env['NODE_EXTRA_CA_CERTS'] ?? '';
 delete process.env['NODE_EXTRA_CA_CERTS'];
 
 /** Settings of every tier. */

@@ -3,7 +3,7 @@
 
 import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import {
   cleanUpAll,
   onCleanup,
@@ -69,6 +69,9 @@ let registrySettings: Record<string, string>;
 
 beforeAll(async () => {
   const output = async (...command: string[]): Promise<string> => (await workspace.run(command, repository)).trim();
+  // vitest.config.ts has moved the user's additional CAs to this variable.
+  const { REGISTRY_CA_FILE } = process.env;
+  if (REGISTRY_CA_FILE) vi.stubEnv('NODE_EXTRA_CA_CERTS', REGISTRY_CA_FILE);
   // The other package managers use the registry and the CA that npm is configured with.
   const registry = await output('npm', 'config', 'get', 'registry');
   const ca = await output('npm', 'config', 'get', 'cafile');
