@@ -8,6 +8,8 @@ import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { createValueSerializer, schemalessSerializer } from '../../../src/kit/common/values.js';
 import type { Task, TaskHandler } from '../../../src/kit/index.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
+import { sweepMailboxes } from '../../../src/kit/task/mailbox.js';
 import { parseTaskRecord, type TaskRecord } from '../../../src/kit/task/records.js';
 import { TaskQueueClient } from '../../../src/kit/task/task.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
@@ -29,6 +31,12 @@ export const timeoutMs = 600;
 const faultMsMax = 3_000;
 /** Below the public minimum, so that sweeping happens during the faults. */
 const keepMs = 2_000;
+
+/** Whether all of these keys are in mailboxes that hold an unreceived message. */
+function areKeptForInspection(keys: readonly string[]): boolean {
+  const mailboxes = keys.flatMap((key) => /^(m\/[^/]+\/)q\//.exec(key)?.[1] ?? []);
+  return keys.every((key) => mailboxes.some((mailbox) => key.startsWith(mailbox)));
+}
 
 export class Workload implements AsyncDisposable {
   readonly c: TestCluster;
@@ -189,6 +197,9 @@ export class Workload implements AsyncDisposable {
       for await (const { id } of jobs.list('dead')) await this.#resolve(jobs, id);
       const left = [...(await this.read('jobs/'))].filter(([key]) => !/^(w\/|limits$|gate$)/.test(key));
       if (left.length === 0) return;
+      // A worker deletes these only in its hourly sweep, which the test does not wait for.
+      if (areKeptForInspection(left.map(([key]) => key)))
+        await sweepMailboxes(this.kv, new TaskKeys('jobs/'), new AbortController().signal);
       if (round > 500) throw new Error(`the queue does not drain: ${JSON.stringify(left.slice(0, 20))}`);
       await this.c.advance(400);
     }
