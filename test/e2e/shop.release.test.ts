@@ -27,7 +27,8 @@ function startShop(flags: readonly string[], chaosFlags: readonly string[] = [])
 const auditOutput = (out: string): string => readFileSync(join(out, 'logs', 'check.log'), 'utf8');
 
 test('after chaos, the audit of the shop finds three planted errors and no others', async () => {
-  const shop = startShop(['--chaos', '--seconds', '40'], ['--seed', '2']);
+  // The fault that outlasts a lease postpones all others, and can take half a minute. The kills and restarts come after it.
+  const shop = startShop(['--chaos', '--seconds', '75'], ['--seed', '2']);
   await untilPrints(shop, opened);
   const kv = await connectTo(opened.exec(shop.stderr())?.[1]?.split(',') ?? []);
   await kv.transact((tx) => {
