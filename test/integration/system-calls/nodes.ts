@@ -40,6 +40,8 @@ export class Nodes {
   readonly ids: readonly string[];
   readonly processes = new Map<string, RunningCommand>();
   private readonly clients: Kvorum[] = [];
+  /** A sweep starts thousands of nodes, and each would otherwise compile the CLI. No fault applies to this directory. */
+  private readonly compileCache = temporaryDirectory();
 
   constructor(ports: readonly number[], size: FixtureSize) {
     this.ports = ports;
@@ -52,7 +54,8 @@ export class Nodes {
 
   start(id: string, environment: Readonly<Record<string, string>> = {}): void {
     const flags = ['--cluster', `${this.directory}.json`, '--data-dir', join(this.directory, id)];
-    this.processes.set(id, startCommand(['start', '--node', id, ...flags], { environment }));
+    const options = { environment: { NODE_COMPILE_CACHE: this.compileCache, ...environment } };
+    this.processes.set(id, startCommand(['start', '--node', id, ...flags], options));
   }
 
   hasExited(id: string): boolean {
@@ -64,8 +67,12 @@ export class Nodes {
   async untilReady(ids = this.ids): Promise<void> {
     const output = (): unknown => ids.map((id) => this.processes.get(id)?.stderr());
     for (const id of ids) {
-      const isReady = async (): Promise<boolean> =>
-        ids.some((each) => this.hasExited(each)) || (await fetch(`http://${this.addressOf(id)}/readyz`)).ok;
+      const isReady = async (): Promise<boolean> => {
+        if (ids.some((each) => this.hasExited(each))) return true;
+        // A node that has logged nothing is still loading, and refused requests would only take CPU time from it.
+        if (this.processes.get(id)?.stderr() === '') return false;
+        return (await fetch(`http://${this.addressOf(id)}/readyz`)).ok;
+      };
       await until(isReady, `${id} to be ready`, output);
     }
   }
