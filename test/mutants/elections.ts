@@ -170,6 +170,10 @@ export const electionMutants: readonly Mutant[] = [
   {
     id: 'E2g',
     name: "a disk counts as hung while a WAL write waits for the log's internal writes",
+    test: {
+      file: 'test/raft/hung-disk.test.ts',
+      name: 'the time that a WAL write waits for an internal write does not count towards diskHungMs',
+    },
     edits: [
       {
         file: 'raft/raft.ts',
