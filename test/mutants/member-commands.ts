@@ -23,7 +23,8 @@ export const memberCommandMutants: readonly Mutant[] = [
   {
     id: 'MC2',
     name: 'a change counts on a response from before a move',
-    test: { file: commands, name: 'is not counted on by the remove that follows at once' },
+    // A removal probes the voters first, which masks this bug.
+    test: { file: commands, name: 'is not counted on by the move that follows at once' },
     edits: [{ file: 'server/members/member-changes.ts', find: 'if (!peers.isUp(peer) || ', replace: 'if (' }],
   },
   {

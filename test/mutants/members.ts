@@ -184,9 +184,10 @@ export const memberMutants: readonly Mutant[] = [
   {
     id: 'MB8',
     name: 'a new leader counts a dead member as recently active',
+    // A removal probes the voters first, which masks this bug.
     test: {
-      file: 'test/sim/test-cluster-members.test.ts',
-      name: 'a new leader does not count on a connected member that has not responded',
+      file: 'test/sim/member-commands.test.ts',
+      name: 'is refused by a new leader if it needs a connected member that has not responded',
     },
     edits: [
       {

@@ -41,6 +41,19 @@ describe('a move to an address where nothing responds', () => {
     await kv.put('a', '1');
   });
 
+  test('is refused by a new leader if it needs a connected member that has not responded', async () => {
+    await using c = await testCluster();
+    const kv = c.client();
+    const old = c.leader ?? expect.fail('there is a leader');
+    const [next, paused] = followersOf(c);
+    await kv.put('a', '1');
+    // The links of a paused node stay up, so only the missing response reveals it.
+    c.pause(paused);
+    await kv.members.transfer(next);
+    expect(await errorOf(kv.members.move(old, nowhere))).toMatchObject({ code: 'CONFLICT' });
+    await kv.put('a', '2');
+  });
+
   test('can be taken back, also for the leader', async () => {
     await using c = await testCluster();
     const kv = c.client();
