@@ -49,6 +49,8 @@ export class TlsAuthenticator {
 
   constructor(policy: TlsPolicy) {
     this.policy = policy;
+    // An embedded node can start in a process in which another node has run with a different policy.
+    forgetPeerCertificates();
   }
 
   /** Applies the policy to future handshakes and links. Returns whether the credentials are unchanged. */

@@ -4,6 +4,13 @@ import type { Mutant } from './mutant.js';
 
 const file = 'test/transport/intermediates.test.ts';
 
+/** Lists are remembered also on a version of Node that does not leak. */
+const alwaysRememberLists = {
+  file: 'certificates/peer-certificates.ts',
+  find: 'boolean | undefined;',
+  replace: 'boolean | undefined = true;',
+};
+
 export const intermediateMutants: readonly Mutant[] = [
   {
     id: 'CA1',
@@ -68,12 +75,19 @@ export const intermediateMutants: readonly Mutant[] = [
     test: { file, name: 'a denied cross-signed CA is noticed on every connection, and only while it is sent' },
     edits: [
       { file: 'certificates/peer-certificates.ts', find: 'StepBytes = 200', replace: 'StepBytes = Infinity' },
-      // Lists are remembered also on a version of Node that does not leak.
-      {
-        file: 'certificates/peer-certificates.ts',
-        find: 'boolean | undefined;',
-        replace: 'boolean | undefined = true;',
-      },
+      alwaysRememberLists,
+    ],
+  },
+  {
+    id: 'CA7',
+    name: 'a new node uses the certificate lists that an earlier node of the process has remembered',
+    test: {
+      file,
+      name: 'a new node does not rely on the certificates that a client sent to an earlier node of the process',
+    },
+    edits: [
+      { file: 'transport/tls-policy.ts', find: 'forgetPeerCertificates();\n  }', replace: '}' },
+      alwaysRememberLists,
     ],
   },
   {
