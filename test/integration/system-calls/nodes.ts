@@ -3,6 +3,7 @@
 import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type Kvorum } from '../../../src/client/index.js';
+import { nodeEnvironment } from '../../../src/local/node-environment.js';
 import { openDatabase } from '../../../src/storage/leveldb/database.js';
 import { markStoreSnapshotSafe } from '../../../src/storage/leveldb/gate-marker.js';
 import { onCleanup, startCommand, temporaryDirectory, type RunningCommand } from '../../e2e/processes.js';
@@ -54,7 +55,9 @@ export class Nodes {
 
   start(id: string, environment: Readonly<Record<string, string>> = {}): void {
     const flags = ['--cluster', `${this.directory}.json`, '--data-dir', join(this.directory, id)];
-    const options = { environment: { NODE_COMPILE_CACHE: this.compileCache, ...environment } };
+    // Without `nodeEnvironment`, the process would start a second time to set those variables.
+    const fastStart = { ...nodeEnvironment(process.env), NODE_COMPILE_CACHE: this.compileCache };
+    const options = { environment: { ...fastStart, ...environment } };
     this.processes.set(id, startCommand(['start', '--node', id, ...flags], options));
   }
 
