@@ -43,7 +43,7 @@ import { bytesMaxByPart, type MemoryBudgetPart } from './config/memory-budget.js
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
 import { Peers } from './peers/peers.js';
-import { RequestForwarding } from './relay/relay.js';
+import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { StorageCalls } from './resources/storage-calls.js';
@@ -129,7 +129,7 @@ export class ServerNode {
    */
   private readonly inProcessClients: ClientConnections;
   private readonly inProcessLinks: InProcessLinks;
-  private readonly forwarding: RequestForwarding;
+  private readonly relay: Relay;
   private readonly localCallers: LocalCallers;
   private readonly lifecycle: Lifecycle;
   /** The services of the current replica. */
@@ -176,7 +176,7 @@ export class ServerNode {
       runGuarded,
     });
     this.peers = this.createPeers(scheduleFlush);
-    this.forwarding = this.createForwarding(scheduleFlush);
+    this.relay = this.createRelay(scheduleFlush);
     this.dialer = new PeerDialer(network, timers, view, this.peers, options.peerProxies);
     this.lifecycle = new Lifecycle({
       env: this.env,
@@ -354,11 +354,11 @@ export class ServerNode {
     return this.localCallers;
   }
 
-  /** Like `local.request`, but forwards a request that needs the leader, or any request with `onLeader`. */
+  /** Like `localRequests.request`, but relays a request that needs the leader, or any request with `onLeader`. */
   handleRequest(caller: Caller, frame: RequestFrame, onLeader?: true): void {
     const excess = this.access.rateLimiter.charge(caller.principal, frame);
     if (excess !== undefined) caller.respond(errorResponse(frame.requestId, excess.code, excess.message));
-    else if (this.phase === 'stopped' || !this.forwarding.tryForward(caller, frame, onLeader))
+    else if (this.phase === 'stopped' || !this.relay.tryRelay(caller, frame, onLeader))
       this.localCallers.handleRequest(caller, frame);
   }
 
@@ -367,9 +367,9 @@ export class ServerNode {
     return this.inProcessLinks.open(principal, client);
   }
 
-  /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
+  /** Why writes cannot be relayed until the leader is upgraded, or `undefined`. */
   get leaderVersionWarning(): string | undefined {
-    return this.forwarding.leaderVersionWarning;
+    return this.relay.leaderVersionWarning;
   }
 
   /** Stops the node for an error that was found outside it. Streams first send what they have pending. */
@@ -465,7 +465,7 @@ export class ServerNode {
   }
 
   private closeCallers(reason: string): void {
-    this.forwarding.closeAll(reason);
+    this.relay.closeAll(reason);
     this.clients.closeAll(reason);
     this.inProcessClients.closeAll(reason);
     this.localCallers.closeAll(reason);
@@ -544,7 +544,7 @@ export class ServerNode {
       notifyLeader: (notice) => {
         this.clients.notifyLeader(notice);
         this.inProcessClients.notifyLeader(notice);
-        this.forwarding.onLeaderChanged(notice.leaderId);
+        this.relay.onLeaderChanged(notice.leaderId);
       },
       resendHello: () => {
         this.clients.resendHello();
@@ -578,10 +578,10 @@ export class ServerNode {
     };
   }
 
-  private createForwarding(scheduleFlush: () => void): RequestForwarding {
+  private createRelay(scheduleFlush: () => void): Relay {
     const { nodeId, config } = this.options;
     const { clock, timers, entropy } = this.env;
-    return new RequestForwarding({
+    return new Relay({
       nodeId,
       links: this.peers,
       clock,
@@ -615,8 +615,8 @@ export class ServerNode {
       rateLimiter: this.access.rateLimiter,
       connectionLimiter,
       handleRequest: (caller, frame) => dispatcher.handleRequest(caller, frame),
-      tryForward: (caller, frame) => this.forwarding.tryForward(caller, frame),
-      fetchClusterTime: (caller, done) => this.forwarding.fetchClusterTime(caller, done),
+      tryRelay: (caller, frame) => this.relay.tryRelay(caller, frame),
+      fetchClusterTime: (caller, done) => this.relay.fetchClusterTime(caller, done),
       openStream: (caller, frame) => dispatcher.openStream(caller, frame),
       streams: dispatcher.streams,
       onDrained: () => this.services?.requestService.reads.onDrained(),
@@ -666,9 +666,9 @@ export class ServerNode {
       onStoreProbe: (peer, frame) => this.receiveStoreProbe(peer, frame),
       onPriority: (peer, frame) => this.services?.preferredLeader.receive(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
-      onForwardedFrame: (peer, frame) => this.forwarding.receive(peer, frame),
+      onRelayFrame: (peer, frame) => this.relay.receive(peer, frame),
       onLinkLost: (peer) => {
-        this.forwarding.onLinkLost(peer);
+        this.relay.onLinkLost(peer);
         this.replica?.onLinkLost(peer);
       },
       scheduleFlush,
@@ -718,7 +718,7 @@ export class ServerNode {
   private flush(): void {
     if (this.replica?.isHalted === false) this.services?.requestService.flush();
     this.peers.flush();
-    this.forwarding.flush();
+    this.relay.flush();
     this.clients.flush();
     this.inProcessClients.flush();
     // Responses go first. Stream frames use only the remaining capacity.
@@ -750,7 +750,7 @@ export class ServerNode {
     this.phase = 'stopped';
     // Local requests are accepted until the replica halts, which may be after the clients were closed.
     this.localCallers.closeAll('the node has stopped');
-    this.forwarding.closeAll('the node has stopped');
+    this.relay.closeAll('the node has stopped');
     this.dialer.end();
     this.storageCalls.stop();
     this.peers.reconnectAll('the node has stopped');

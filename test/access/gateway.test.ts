@@ -15,7 +15,7 @@ import { accessWorld, codeOf, nodeOf, readWrite } from './world.js';
 
 const put = (key: string) => ({ kind: 'write', operation: { kind: 'put', key, value: bytes('v') } }) as const;
 
-test('a follower logs in, and the leader authorizes forwarded writes by user and token', async () => {
+test('a follower logs in, and the leader authorizes relayed writes by user and token', async () => {
   const { cluster, admin, user } = await accessWorld();
   await user('ada', readWrite('a/'));
   await admin.access.setPassword('ada', 'secret');

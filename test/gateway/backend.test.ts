@@ -103,7 +103,7 @@ describe('commands', () => {
     expect(cluster.status(follower).revision).toBe(revision + 1);
   });
 
-  test('a forwarded write that gets no response has the outcome unknown', async () => {
+  test('a relayed write that gets no response has the outcome unknown', async () => {
     const { leader, follower, backend } = await start();
     await backend.execute(put('first'), call);
     cluster.cut(leader, follower);
@@ -123,7 +123,7 @@ describe('commands', () => {
     expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
   });
 
-  test('a forwarded write acts as its own principal', async () => {
+  test('a relayed write acts as its own principal', async () => {
     const { leader, backend } = await start();
     const leaseId = await backend.withClient(user('ada').principal, (kv) => kv.grantLease({ ttlMs: 60_000 }));
     const revoke: Command = { kind: 'write', operation: { kind: 'revokeLease', leaseId } };

@@ -75,7 +75,7 @@ describe('a client that reaches one follower', () => {
 
   test('learns that the leader runs a version without the relay, as does a caller of the backend', async () => {
     await using cluster = await testCluster();
-    const relayState = vi.spyOn(Peers.prototype, 'forwardingStateFor').mockReturnValue('unsupported');
+    const relayState = vi.spyOn(Peers.prototype, 'relayStateFor').mockReturnValue('unsupported');
     onTestFinished(() => relayState.mockRestore());
     const { kv, follower } = confinedClient(cluster);
     const expected = {
@@ -85,8 +85,8 @@ describe('a client that reaches one follower', () => {
     };
     await expect(kv.put('a', '1', { timeoutMs: 1_000 })).rejects.toMatchObject(expected);
     const beforeMs = cluster.now;
-    const forwarded = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) => client.put('a', '1'));
-    await expect(forwarded).rejects.toMatchObject(expected);
+    const relayed = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) => client.put('a', '1'));
+    await expect(relayed).rejects.toMatchObject(expected);
     const withTtl = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) =>
       client.put('a', '1', { ttlMs: 60_000, timeoutMs: 2_000 }),
     );

@@ -37,7 +37,7 @@ const tests = {
     'access/revocation',
     "a user sees only its own leases, root sees all, and an undo can stay within a user's keys",
   ],
-  forwarded: ['access/gateway', 'a follower logs in, and the leader authorizes forwarded writes by user and token'],
+  relayed: ['access/gateway', 'a follower logs in, and the leader authorizes relayed writes by user and token'],
   queuedGuesses: ['access/password-checks', 'guesses that queue together stop at the back-off'],
   restart: [
     'access/replay',
@@ -219,7 +219,7 @@ const rows: readonly Row[] = [
     'false',
   ],
   ['every user sees every lease', 'leases', 'server/access/authorizer.ts', 'isOwner(owner, name) ||', 'true ||'],
-  ['a token works for another user', 'forwarded', rejections, 'token.user === principalToUserName(name)', 'true'],
+  ['a token works for another user', 'relayed', rejections, 'token.user === principalToUserName(name)', 'true'],
   [
     'queued guesses are all tried',
     'queuedGuesses',

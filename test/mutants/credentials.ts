@@ -88,10 +88,10 @@ export const credentialMutants: readonly Mutant[] = [
   },
   {
     id: 'CR8',
-    name: 'a follower forwards the requests of an expired JWT',
+    name: 'a follower relays the requests of an expired JWT',
     test: {
-      file: 'test/access/jwt-forwarding.test.ts',
-      name: 'a follower forwards the requests of a JWT only while it is valid',
+      file: 'test/access/jwt-relay.test.ts',
+      name: 'a follower relays the requests of a JWT only while it is valid',
     },
     edits: [
       {

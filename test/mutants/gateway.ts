@@ -2,21 +2,21 @@
 
 import type { Mutant } from './mutant.js';
 
-const forwarder = 'server/relay/forwarder.ts';
+const sender = 'server/relay/sender.ts';
 const receiver = 'server/relay/receiver.ts';
 const backendTests = 'test/gateway/backend.test.ts';
 const relayTests = 'test/server/relay.test.ts';
 const carriesIdentity = {
   file: relayTests,
-  name: "a forwarded request carries its caller's principal, token and address",
+  name: "a relayed request carries its caller's principal, token and address",
 };
 
 export const gatewayMutants: readonly Mutant[] = [
   {
     id: 'GW1',
-    name: 'a forwarded write without a response is reported as not applied',
-    edits: [{ file: forwarder, find: "isMutation(pending.kind) ? 'unknown' : 'none'", replace: "'none'" }],
-    test: { file: backendTests, name: 'a forwarded write that gets no response has the outcome unknown' },
+    name: 'a relayed write without a response is reported as not applied',
+    edits: [{ file: sender, find: "isMutation(pending.kind) ? 'unknown' : 'none'", replace: "'none'" }],
+    test: { file: backendTests, name: 'a relayed write that gets no response has the outcome unknown' },
   },
   {
     id: 'GW2',
@@ -29,14 +29,14 @@ export const gatewayMutants: readonly Mutant[] = [
         else if (result instanceof KvorumError) reject(closedToUnavailable(result));`,
       },
     ],
-    test: { file: backendTests, name: 'a forwarded write that gets no response has the outcome unknown' },
+    test: { file: backendTests, name: 'a relayed write that gets no response has the outcome unknown' },
   },
   {
     id: 'GW3',
     name: 'the request ids of the relay start at zero in every process',
     edits: [
       {
-        file: forwarder,
+        file: sender,
         find: 'this.options.entropy.bytes(6).reduce((id, byte) => id * 256 + byte, 0) * 16',
         replace: '0',
       },
@@ -48,14 +48,14 @@ export const gatewayMutants: readonly Mutant[] = [
   },
   {
     id: 'GW4',
-    name: 'a write is forwarded as anonymous',
-    edits: [{ file: forwarder, find: 'principal: principal.name,', replace: "principal: 'anonymous'," }],
-    test: { file: backendTests, name: 'a forwarded write acts as its own principal' },
+    name: 'a write is relayed as anonymous',
+    edits: [{ file: sender, find: 'principal: principal.name,', replace: "principal: 'anonymous'," }],
+    test: { file: backendTests, name: 'a relayed write acts as its own principal' },
   },
   {
     id: 'GW5',
-    name: 'a write is forwarded without its token',
-    edits: [{ file: forwarder, find: '? principal.tokenId : undefined,', replace: '? undefined : undefined,' }],
+    name: 'a write is relayed without its token',
+    edits: [{ file: sender, find: '? principal.tokenId : undefined,', replace: '? undefined : undefined,' }],
     test: carriesIdentity,
   },
   {
@@ -68,7 +68,7 @@ export const gatewayMutants: readonly Mutant[] = [
         replace: '[...this.enginesByPrincipal.values()][0]',
       },
     ],
-    test: { file: backendTests, name: 'a forwarded write acts as its own principal' },
+    test: { file: backendTests, name: 'a relayed write acts as its own principal' },
   },
   {
     id: 'GW7',
@@ -90,11 +90,11 @@ export const gatewayMutants: readonly Mutant[] = [
   },
   {
     id: 'GW9',
-    name: 'requests that were forwarded to a deposed leader wait for its response',
+    name: 'requests that were relayed to a deposed leader wait for its response',
     edits: [
       {
         file: 'server/relay/relay.ts',
-        find: 'if (leaderId !== undefined) this.forwarder.onLeaderChanged(leaderId);',
+        find: 'if (leaderId !== undefined) this.sender.onLeaderChanged(leaderId);',
         replace: '',
       },
     ],

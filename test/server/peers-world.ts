@@ -119,7 +119,7 @@ export class Bench {
       onPeerUp: (peer) => void this.up.push(peer),
       onPeerDown: nothing,
       onRejectedAsDuplicate: nothing,
-      onForwardedFrame: nothing,
+      onRelayFrame: nothing,
       onLinkLost: nothing,
       onPeerUnreachable: (peer) => void this.unreached.push(peer),
       currentTerm: () => this.currentTerm,

@@ -1,12 +1,12 @@
-// The relay between two members, without Raft: what a forwarded request carries, and how it fails.
+// The relay between two members, without Raft: what a relayed request carries, and how it fails.
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import type { Caller, Principal, ResponseFrame } from '../../src/server/api/caller.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
-import { forwarderLimits } from '../../src/server/relay/forwarder.js';
-import type { ForwardingState } from '../../src/server/peers/links.js';
-import { RequestForwarding } from '../../src/server/relay/relay.js';
+import { relaySenderLimits } from '../../src/server/relay/sender.js';
+import type { RelayLinkState } from '../../src/server/peers/links.js';
+import { Relay } from '../../src/server/relay/relay.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { RelayFrame } from '../../src/wire/peers/relay-frames.js';
@@ -31,14 +31,14 @@ const written = (requestId: number, revision: number): ResponseFrame => ({
 /** The follower `f` and the leader `l`. */
 class Pair {
   readonly world = new FakeWorld();
-  state: ForwardingState = 'up';
+  state: RelayLinkState = 'up';
   isLinkFull = false;
   readonly served: { caller: Caller; frame: RequestFrame }[] = [];
   readonly responses: ResponseFrame[] = [];
   readonly leader = this.relayOf('l', 1);
   follower = this.relayOf('f', 2);
 
-  relayOf(nodeId: string, seed: number): RequestForwarding {
+  relayOf(nodeId: string, seed: number): Relay {
     const { clock, timers } = this.world.env;
     const random = new Prng(seed);
     const sendRelay = (peer: string, frame: RelayFrame): boolean => {
@@ -47,13 +47,13 @@ class Pair {
       timers.set(1, () => (peer === 'l' ? this.leader : this.follower).receive(nodeId, sent));
       return true;
     };
-    const relay: RequestForwarding = new RequestForwarding({
+    const relay: Relay = new Relay({
       nodeId,
       clock,
       timers,
       limits,
       entropy: { bytes: (length) => random.bytes(length) },
-      links: { forwardingStateFor: () => this.state, sendRelay, exchangesConditions: () => true },
+      links: { relayStateFor: () => this.state, sendRelay, exchangesConditions: () => true },
       callers: { handleRequest: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
       leaderTimeMs: () => undefined,
@@ -76,8 +76,8 @@ class Pair {
     };
   }
 
-  forward(frame: RequestFrame, caller = this.caller()): void {
-    this.follower.tryForward(caller, frame);
+  send(frame: RequestFrame, caller = this.caller()): void {
+    this.follower.tryRelay(caller, frame);
     this.world.run(5);
   }
 
@@ -88,18 +88,18 @@ class Pair {
   }
 }
 
-test("a forwarded request carries its caller's principal, token and address", () => {
+test("a relayed request carries its caller's principal, token and address", () => {
   const pair = new Pair();
   const [ada, bob] = [pair.caller({ name: 'ada', tokenId: 't1' }, '192.0.2.1'), pair.caller({ name: 'bob' })];
-  for (const caller of [ada, bob, ada]) pair.follower.tryForward(caller, write(7));
-  pair.forward(write(8), bob);
+  for (const caller of [ada, bob, ada]) pair.follower.tryRelay(caller, write(7));
+  pair.send(write(8), bob);
   expect(pair.served.map(({ caller }) => [caller.principal, caller.address])).toEqual([
     [ada.principal, '192.0.2.1'],
     [ada.principal, '192.0.2.1'],
     [bob.principal, ''],
     [bob.principal, ''],
   ]);
-  pair.forward(write(9), ada);
+  pair.send(write(9), ada);
   // Limits per connection count on one caller for each connection.
   expect(new Set(pair.served.map(({ caller }) => caller)).size).toBe(2);
   pair.respond(3, 42);
@@ -112,7 +112,7 @@ test.each([
 ] as const)('while the link is %s, a write fails with the outcome none', (state, message) => {
   const pair = new Pair();
   pair.state = state;
-  pair.forward(write(1));
+  pair.send(write(1));
   expect(pair.responses).toMatchObject([
     { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(message) },
   ]);
@@ -120,7 +120,7 @@ test.each([
   expect(pair.follower.leaderVersionWarning !== undefined).toBe(state === 'unsupported');
 });
 
-test('a forwarded write without a response fails once, with the outcome unknown', () => {
+test('a relayed write without a response fails once, with the outcome unknown', () => {
   const ends: ((pair: Pair) => void)[] = [
     ({ follower }) => follower.onLinkLost('l'),
     ({ follower }) => follower.onLeaderChanged('other'),
@@ -129,8 +129,8 @@ test('a forwarded write without a response fails once, with the outcome unknown'
   ];
   for (const end of ends) {
     const pair = new Pair();
-    pair.forward(write(1));
-    pair.forward({ kind: 'members', requestId: 2, timeoutMs: 1_000 });
+    pair.send(write(1));
+    pair.send({ kind: 'members', requestId: 2, timeoutMs: 1_000 });
     end(pair);
     pair.respond(0, 42);
     expect(pair.responses).toMatchObject([
@@ -142,9 +142,9 @@ test('a forwarded write without a response fails once, with the outcome unknown'
 
 test('a response to an earlier process of the node is not matched to a request of the current one', () => {
   const pair = new Pair();
-  pair.forward(write(1));
+  pair.send(write(1));
   pair.follower = pair.relayOf('f', 3);
-  pair.forward(write(1));
+  pair.send(write(1));
   pair.respond(0, 41);
   pair.respond(1, 42);
   expect(pair.responses).toMatchObject([{ revision: 42 }]);
@@ -154,12 +154,12 @@ test('requests wait in order while the link is full, up to a limit', () => {
   const pair = new Pair();
   pair.isLinkFull = true;
   const large = write(0, 2 * 1_048_576);
-  const count = forwarderLimits.bytesMax / (2 * 1_048_576);
+  const count = relaySenderLimits.bytesMax / (2 * 1_048_576);
   const caller = pair.caller();
-  for (let i = 0; i <= count; i++) pair.follower.tryForward(caller, { ...large, requestId: i });
+  for (let i = 0; i <= count; i++) pair.follower.tryRelay(caller, { ...large, requestId: i });
   expect(pair.responses).toMatchObject([{ requestId: count, code: 'OVERLOADED', outcome: 'none' }]);
   pair.follower.onLinkLost('l');
-  for (const bytes of [1, 2, 3]) pair.forward(write(bytes, bytes));
+  for (const bytes of [1, 2, 3]) pair.send(write(bytes, bytes));
   expect(pair.served).toEqual([]);
   pair.isLinkFull = false;
   pair.world.run(10);

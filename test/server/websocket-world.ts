@@ -105,7 +105,7 @@ export class ClientsWorld {
       openStream: (caller, frame) => this.streams.open(caller, frame),
       streams: this.streams,
       onDrained: () => undefined,
-      tryForward: () => false,
+      tryRelay: () => false,
       fetchClusterTime: (_caller, done) => done(undefined),
       serverHello: () => this.hello ?? 'this node is not part of a formed cluster yet',
       handleRequest: request ?? ((caller, frame) => this.requests.push({ caller, frame })),

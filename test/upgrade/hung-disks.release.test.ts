@@ -53,7 +53,7 @@ test('a hung log refuses the rollout under a leader of either version, whichever
     if (leader === 'n3') expect((await checkRollout(earlier)).code).toBe(5);
     heal();
   }
-  // The request for a probe is not forwarded to a leader that cannot decode it.
+  // The request for a probe is not relayed to a leader that cannot decode it.
   await until(isHealthy, 'a healthy cluster');
   await kv.members.transfer('n1');
   const relayed = await connect({ endpoints: cluster.endpoints.slice(2), endpointsOnly: true });

@@ -43,7 +43,7 @@ export class EtcdContext {
   readonly backend: Backend;
   readonly settings: EtcdSettings;
   /**
-   * The highest revision in any header from this node. Serializable reads wait for it, because a forwarded
+   * The highest revision in any header from this node. Serializable reads wait for it, because a relayed
    * write can be acknowledged before this node has applied it.
    */
   reportedRevision: Revision = 0;

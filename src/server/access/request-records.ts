@@ -1,5 +1,5 @@
 // What a user may write without a grant: the records of its idempotent HTTP requests (gateway/http/idempotency.ts).
-// The leader cannot tell which protocol a forwarded write came from, so it recognizes a record by its form. A record
+// The leader cannot tell which protocol a relayed write came from, so it recognizes a record by its form. A record
 // is small, and is deleted after a few hours, so it cannot be used to store data.
 
 import type { ByteString } from '../../base/bytes.js';

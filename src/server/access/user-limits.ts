@@ -1,5 +1,5 @@
 // Enforces the limits of a user on one node while access control is on. Rates are charged where a request
-// enters the cluster, so the leader does not charge a forwarded write again.
+// enters the cluster, so the leader does not charge a relayed write again.
 
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

@@ -70,8 +70,8 @@ export interface ClientConnectionsOptions {
    */
   readonly connectionLimiter?: { acquireSlot(principal: Principal): (() => void) | KvorumError } | undefined;
   handleRequest(caller: Caller, frame: RequestFrame): void;
-  /** Forwards a request that needs another node, and returns whether it did. */
-  tryForward(caller: Caller, frame: RequestFrame): boolean;
+  /** Relays a request that needs another node, and returns whether it did. */
+  tryRelay(caller: Caller, frame: RequestFrame): boolean;
   /** Gets the leader's cluster time; `undefined` if no leader can be reached. */
   fetchClusterTime(caller: Caller, done: (clusterTimeMs: number | undefined) => void): void;
   openStream(caller: StreamCaller, frame: OpenStream): void;
@@ -114,7 +114,7 @@ class ClientConnection implements StreamCaller {
   supportsHealth = false;
   isProtocol3 = false;
   /** The client cannot reach the leader, and has asked this node to relay its requests. */
-  wantsForwarding = false;
+  wantsRelay = false;
   isGone = false;
   /** The client has sent no request since the current search for idle clients started. */
   isIdleCandidate = false;
@@ -282,7 +282,7 @@ export class ClientConnections {
         this.handlePing(client, frame);
         return;
       case 'relay':
-        client.wantsForwarding = true;
+        client.wantsRelay = true;
         return;
       case 'cancel':
         client.requests.cancel(frame.requestId);
@@ -318,9 +318,9 @@ export class ClientConnections {
     const excess = this.options.rateLimiter?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
     if (client.requests.begin()) {
-      const mayLeave = client.wantsForwarding || frame.kind === 'status';
+      const mayLeave = client.wantsRelay || frame.kind === 'status';
       const caller = requester === undefined ? client : getDelegatedCaller(client, requester);
-      if (!mayLeave || !this.options.tryForward(caller, frame)) this.options.handleRequest(caller, frame);
+      if (!mayLeave || !this.options.tryRelay(caller, frame)) this.options.handleRequest(caller, frame);
       return;
     }
     const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;

@@ -1,5 +1,5 @@
 // One link inside the process carries the requests of all tokens and addresses of a user, so that they share a
-// session. Each request is still authorized, audited and forwarded with its own token and address.
+// session. Each request is still authorized, audited and relayed with its own token and address.
 
 import type { Caller, Principal } from './caller.js';
 

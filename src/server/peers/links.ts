@@ -47,11 +47,11 @@ export interface InboundLink extends PeerLink {
 }
 
 /** `down`: a link to or from the peer is missing. `unsupported`: the peer runs a version without the relay. */
-export type ForwardingState = 'up' | 'down' | 'unsupported';
+export type RelayLinkState = 'up' | 'down' | 'unsupported';
 
 /** The authenticated links between members. */
-export interface ForwardingLinks {
-  forwardingStateFor(peer: NodeId): ForwardingState;
+export interface RelayLinks {
+  relayStateFor(peer: NodeId): RelayLinkState;
   /** Whether the peer's release exchanges conditions and probes voters. False while it is not connected. */
   exchangesConditions(peer: NodeId): boolean;
   /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */

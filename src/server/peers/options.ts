@@ -75,7 +75,7 @@ export interface PeersOptions {
   onPriority(peer: NodeId, frame: PriorityFrame): void;
   onSpaceReport(peer: NodeId, report: SpaceReport): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
-  onForwardedFrame(peer: NodeId, frame: RelayFrame): void;
+  onRelayFrame(peer: NodeId, frame: RelayFrame): void;
   /** An authenticated link to or from the peer has closed, so frames may have been lost. */
   onLinkLost(peer: NodeId): void;
   /** Requests a call to `flush` at the end of this tick. */

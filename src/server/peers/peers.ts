@@ -49,7 +49,7 @@ import {
   buildProof,
   toAuthenticatedPeer,
 } from './local-identity.js';
-import type { InboundLink, OutboundLink, PeerLink, ForwardingLinks, ForwardingState } from './links.js';
+import type { InboundLink, OutboundLink, PeerLink, RelayLinks, RelayLinkState } from './links.js';
 import {
   rejectionToError,
   checkHelloRecipient,
@@ -99,7 +99,7 @@ export interface PeerStats {
   readonly waitingBytes: number;
 }
 
-export class Peers implements ForwardingLinks {
+export class Peers implements RelayLinks {
   private readonly options: PeersOptions;
   private readonly incarnations = new Incarnations();
   private readonly outboundByPeer = new Map<NodeId, OutboundLink>();
@@ -299,7 +299,7 @@ export class Peers implements ForwardingLinks {
     return network.send(outbound.link, encodePeerFrames([omitsWindow ? { ...frame, windowBytes: undefined } : frame]));
   }
 
-  forwardingStateFor(peer: NodeId): ForwardingState {
+  relayStateFor(peer: NodeId): RelayLinkState {
     const outbound = this.outboundByPeer.get(peer);
     if (outbound?.stage !== 'authenticated' || !this.inboundByPeer.has(peer)) return 'down';
     return outbound.handshake?.acceptor.relays === true ? 'up' : 'unsupported';
@@ -307,7 +307,7 @@ export class Peers implements ForwardingLinks {
 
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean {
     const { network } = this.options;
-    const link = this.forwardingStateFor(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
+    const link = this.relayStateFor(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
     if (link === undefined || network.bufferedBytes(link) >= bufferedBytesMax) return false;
     return network.send(link, encodePeerFrames([frame]));
   }
@@ -686,7 +686,7 @@ export class Peers implements ForwardingLinks {
         return;
       case 'relayRequests':
       case 'relayResponses':
-        this.options.onForwardedFrame(peer, frame);
+        this.options.onRelayFrame(peer, frame);
         return;
       case 'hello':
       case 'proof':

@@ -4,7 +4,7 @@
 
 import type { NodeId, Timers } from '../../base/env.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import type { ForwardingLinks } from '../peers/links.js';
+import type { RelayLinks } from '../peers/links.js';
 
 const linkBufferBytesMax = 1_048_576;
 /** No event signals that a peer's link has drained, so a blocked outbox polls. */
@@ -12,19 +12,19 @@ const pollIntervalMs = 2;
 /** After this many polls without progress the queue is dropped. Its requests then end at their deadlines. */
 const stalledPollsMax = 2_500;
 
-export class ForwardingOutbox {
+export class RelayOutbox {
   /** The size of the queued messages. */
   queuedBytes = 0;
   private frames: RelayFrame[] = [];
   private stalledPollCount = 0;
   private isPolling = false;
   private readonly peer: NodeId;
-  private readonly links: ForwardingLinks;
+  private readonly links: RelayLinks;
   private readonly timers: Timers;
   private readonly onDrained: () => void;
 
   /** `onDrained` is called when a queue that was blocked has become shorter. */
-  constructor(peer: NodeId, links: ForwardingLinks, timers: Timers, onDrained: () => void = () => undefined) {
+  constructor(peer: NodeId, links: RelayLinks, timers: Timers, onDrained: () => void = () => undefined) {
     this.peer = peer;
     this.links = links;
     this.timers = timers;

@@ -1,6 +1,6 @@
 // Serves the requests that other members relay to this node. Each runs as the caller that the sender names, so
 // sessions, leases, limits and access rules treat it as if that caller were connected here. A relayed request is
-// never forwarded again.
+// never relayed again.
 
 import type { Millis, NodeId, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -11,12 +11,12 @@ import { relayedBytesMax, type RelayRequests } from '../../wire/peers/relay-fram
 import { canonicalPrincipal, errorResponse, type Caller, type CallerLimits, type Principal } from '../api/caller.js';
 import { isRequestFrame } from '../api/dispatcher.js';
 import type { LocalCallers } from '../api/local-callers.js';
-import type { ForwardingLinks } from '../peers/links.js';
-import type { ForwardedResponse } from './forwarder.js';
-import { ForwardingOutbox } from './outbox.js';
+import type { RelayLinks } from '../peers/links.js';
+import type { RelayedResponse } from './sender.js';
+import { RelayOutbox } from './outbox.js';
 
-export interface ForwardReceiverOptions {
-  readonly links: ForwardingLinks;
+export interface RelayReceiverOptions {
+  readonly links: RelayLinks;
   readonly timers: Timers;
   readonly callers: Pick<LocalCallers, 'handleRequest' | 'release'>;
   readonly limits: CallerLimits;
@@ -46,8 +46,8 @@ const callersMax = 16_384;
 /** The callers and unsent responses of one peer. */
 interface OriginPeer {
   readonly callersById: Map<number, RemoteCaller>;
-  readonly outbox: ForwardingOutbox;
-  responses: ForwardedResponse[];
+  readonly outbox: RelayOutbox;
+  responses: RelayedResponse[];
 }
 
 class RemoteCaller implements Caller {
@@ -62,13 +62,13 @@ class RemoteCaller implements Caller {
   isRemoved = false;
   readonly limits: CallerLimits;
   readonly origin: OriginPeer;
-  private readonly onResponse: (caller: RemoteCaller, response: ForwardedResponse) => void;
+  private readonly onResponse: (caller: RemoteCaller, response: RelayedResponse) => void;
 
   constructor(
     { principal: name, tokenId, address, supportsSlots, supportsHealth }: RelayRequests,
     limits: CallerLimits,
     origin: OriginPeer,
-    onResponse: (caller: RemoteCaller, response: ForwardedResponse) => void,
+    onResponse: (caller: RemoteCaller, response: RelayedResponse) => void,
   ) {
     this.limits = limits;
     this.origin = origin;
@@ -87,20 +87,20 @@ class RemoteCaller implements Caller {
     return false;
   }
 
-  respond(response: ForwardedResponse): void {
+  respond(response: RelayedResponse): void {
     this.pendingCount--;
     this.onResponse(this, response);
   }
 }
 
-export class ForwardReceiver {
+export class RelayReceiver {
   private readonly originsByPeer = new Map<NodeId, OriginPeer>();
   private readonly callersToRelease: RemoteCaller[] = [];
   private hasResponses = false;
   private readonly sweepCall = new ScheduledCall(() => this.sweep());
-  private readonly options: ForwardReceiverOptions;
+  private readonly options: RelayReceiverOptions;
 
-  constructor(options: ForwardReceiverOptions) {
+  constructor(options: RelayReceiverOptions) {
     this.options = options;
   }
 
@@ -137,7 +137,7 @@ export class ForwardReceiver {
     for (const caller of this.callersToRelease.splice(0)) this.options.callers.release(caller);
   }
 
-  private readonly onResponse = (caller: RemoteCaller, response: ForwardedResponse): void => {
+  private readonly onResponse = (caller: RemoteCaller, response: RelayedResponse): void => {
     caller.origin.responses.push(response);
     if (caller.isRemoved && caller.pendingCount === 0) this.callersToRelease.push(caller);
     if (!this.hasResponses) this.options.scheduleFlush();
@@ -168,7 +168,7 @@ export class ForwardReceiver {
     const { links, timers, onDrained } = this.options;
     const origin = this.originsByPeer.get(peer) ?? {
       callersById: new Map<number, RemoteCaller>(),
-      outbox: new ForwardingOutbox(peer, links, timers, onDrained),
+      outbox: new RelayOutbox(peer, links, timers, onDrained),
       responses: [],
     };
     this.originsByPeer.set(peer, origin);
@@ -202,13 +202,13 @@ export class ForwardReceiver {
  * The error that replaces a response when too much is queued. The request may have been applied; a retry in
  * the same session gets its stored outcome.
  */
-function overloadedResponse({ requestId }: ForwardedResponse): ForwardedResponse {
+function overloadedResponse({ requestId }: RelayedResponse): RelayedResponse {
   const message = `more than ${queuedBytesMax} bytes of responses wait for the relaying node; send fewer requests at a time`;
   return errorResponse(requestId, 'OVERLOADED', message, 'unknown');
 }
 
 /** A response that cannot be encoded fails only its own request. */
-function encodeResponses(responses: readonly ForwardedResponse[]): Uint8Array[] {
+function encodeResponses(responses: readonly RelayedResponse[]): Uint8Array[] {
   try {
     const messages = encodeServerMessages(responses);
     if (messages.every(({ length }) => length <= relayedBytesMax)) return messages;

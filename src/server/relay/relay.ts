@@ -1,41 +1,41 @@
 // Lets any node accept the requests that only the leader can serve. Decides which requests leave this node, and
-// connects the forwarder and the receiver to the links between members.
+// connects the sender and the receiver to the links between members.
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { forOlderRelease } from '../../wire/clients/requests.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import { isJwtNoLongerValid, type Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import { Forwarder, type ForwarderOptions, type ForwardedCaller } from './forwarder.js';
-import { ForwardReceiver, type ForwardReceiverOptions } from './receiver.js';
+import { RelaySender, type RelaySenderOptions, type RelayedCaller } from './sender.js';
+import { RelayReceiver, type RelayReceiverOptions } from './receiver.js';
 
-export interface RequestForwardingOptions extends ForwarderOptions, ForwardReceiverOptions {
+export interface RelayOptions extends RelaySenderOptions, RelayReceiverOptions {
   leaderId(): NodeId | undefined;
 }
 
-export class RequestForwarding {
-  private readonly forwarder: Forwarder;
-  private readonly receiver: ForwardReceiver;
-  private readonly options: RequestForwardingOptions;
+export class Relay {
+  private readonly sender: RelaySender;
+  private readonly receiver: RelayReceiver;
+  private readonly options: RelayOptions;
 
-  constructor(options: RequestForwardingOptions) {
+  constructor(options: RelayOptions) {
     this.options = options;
-    this.forwarder = new Forwarder(options);
-    this.receiver = new ForwardReceiver(options);
+    this.sender = new RelaySender(options);
+    this.receiver = new RelayReceiver(options);
   }
 
-  /** Why writes cannot be forwarded until the leader is upgraded, or `undefined`. */
+  /** Why writes cannot be relayed until the leader is upgraded, or `undefined`. */
   get leaderVersionWarning(): string | undefined {
     const leaderId = this.options.leaderId();
-    if (leaderId === undefined || this.options.links.forwardingStateFor(leaderId) !== 'unsupported') return undefined;
-    return this.forwarder.unavailableReason(leaderId);
+    if (leaderId === undefined || this.options.links.relayStateFor(leaderId) !== 'unsupported') return undefined;
+    return this.sender.unavailableReason(leaderId);
   }
 
   /**
-   * Forwards a request that needs another node, and returns whether it did. While no leader is known, the
+   * Relays a request that needs another node, and returns whether it did. While no leader is known, the
    * request stays here, and is rejected with the reason.
    */
-  tryForward(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
+  tryRelay(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
     const { nodeId, leaderId } = this.options;
     const peer = frame.kind === 'status' ? frame.nodeId : onLeader ? leaderId() : undefined;
     if (peer === undefined || peer === nodeId) return false;
@@ -43,20 +43,20 @@ export class RequestForwarding {
     if (caller.principal.jwt !== undefined && isJwtNoLongerValid(caller.principal, this.options.clock.wallMs()))
       return false;
     const decodable = this.options.links.exchangesConditions(peer) ? frame : forOlderRelease(frame);
-    this.forwarder.forward(peer, caller, decodable, (response) => {
+    this.sender.send(peer, caller, decodable, (response) => {
       if (response.kind !== 'pong') caller.respond(response);
     });
     return true;
   }
 
   /** Gets the cluster time from the leader, the only node on which it is current. */
-  fetchClusterTime(caller: ForwardedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
+  fetchClusterTime(caller: RelayedCaller, done: (clusterTimeMs: Millis | undefined) => void): void {
     const leaderId = this.options.leaderId();
     if (leaderId === undefined || leaderId === this.options.nodeId) {
       done(this.options.leaderTimeMs());
       return;
     }
-    this.forwarder.forward(leaderId, caller, { kind: 'ping', requestId: 0 }, (response) =>
+    this.sender.send(leaderId, caller, { kind: 'ping', requestId: 0 }, (response) =>
       done(response.kind === 'pong' ? response.clusterTimeMs : undefined),
     );
   }
@@ -64,25 +64,25 @@ export class RequestForwarding {
   /** Handles a frame from an authenticated member. Throws `PROTOCOL` if it is malformed. */
   receive(peer: NodeId, frame: RelayFrame): void {
     if (frame.kind === 'relayRequests') this.receiver.receive(peer, frame);
-    else this.forwarder.receive(peer, frame);
+    else this.sender.receive(peer, frame);
   }
 
   onLinkLost(peer: NodeId): void {
-    this.forwarder.onLinkLost(peer);
+    this.sender.onLinkLost(peer);
   }
 
   onLeaderChanged(leaderId: NodeId | undefined): void {
-    if (leaderId !== undefined) this.forwarder.onLeaderChanged(leaderId);
+    if (leaderId !== undefined) this.sender.onLeaderChanged(leaderId);
   }
 
   flush(): void {
-    this.forwarder.flush();
+    this.sender.flush();
     this.receiver.flush();
   }
 
-  /** Fails the requests that this node has forwarded. */
+  /** Fails the requests that this node has relayed. */
   closeAll(reason: string): void {
-    this.forwarder.closeAll(reason);
+    this.sender.closeAll(reason);
   }
 }
 

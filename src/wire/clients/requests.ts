@@ -146,7 +146,7 @@ const pingFrame = extendFrame(defineFrame(8, 'ping', { requestId }), {
 export type PingRequest = FrameValue<typeof pingFrame>;
 
 /**
- * Asks a node whose hello has `relays` to forward this connection's further requests to the leader if they need
+ * Asks a node whose hello has `relays` to relay this connection's further requests to the leader if they need
  * it, instead of rejecting them with `NOT_LEADER`. There is no response.
  */
 const relayFrame = defineFrame(30, 'relay', { requestId });

@@ -1,4 +1,4 @@
-// The leader cannot check a JWT, so a follower must stop forwarding its requests when it ends.
+// The leader cannot check a JWT, so a follower must stop relaying its requests when it ends.
 
 import { expect, test } from 'vitest';
 import { PrincipalCaller } from '../../src/gateway/local-callers.js';
@@ -6,7 +6,7 @@ import type { ResponseFrame } from '../../src/server/api/caller.js';
 import { followerOf } from '../gateway/backends.js';
 import { accessWorld, nodeOf } from './world.js';
 
-test('a follower forwards the requests of a JWT only while it is valid', async () => {
+test('a follower relays the requests of a JWT only while it is valid', async () => {
   const { cluster } = await accessWorld();
   const follower = nodeOf(cluster, followerOf(cluster));
   const listMembers = (expiresMs: number): Promise<ResponseFrame> => {

@@ -1,4 +1,4 @@
-// Forwards callers' requests to another member, usually the leader, and returns the responses. It never retries:
+// Relays callers' requests to another member, usually the leader, and returns the responses. It never retries:
 // a write keeps its client's session and sequence number, so the client's own retry is applied once.
 //
 // Invariant: a request that changes state fails with the outcome `none` only if it was never queued for sending.
@@ -13,18 +13,18 @@ import type { PongResponse } from '../../wire/clients/responses.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
 import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
-import type { ForwardingLinks } from '../peers/links.js';
-import { ForwardingOutbox } from './outbox.js';
+import type { RelayLinks } from '../peers/links.js';
+import { RelayOutbox } from './outbox.js';
 
-export type ForwardedRequest = RequestFrame | PingRequest;
-export type ForwardedResponse = ResponseFrame | PongResponse;
+export type RelayedRequest = RequestFrame | PingRequest;
+export type RelayedResponse = ResponseFrame | PongResponse;
 
 /** What the other member learns of a caller. */
-export type ForwardedCaller = Pick<Caller, 'principal' | 'address' | 'supportsSlots' | 'supportsHealth'>;
+export type RelayedCaller = Pick<Caller, 'principal' | 'address' | 'supportsSlots' | 'supportsHealth'>;
 
-export interface ForwarderOptions {
+export interface RelaySenderOptions {
   readonly nodeId: NodeId;
-  readonly links: ForwardingLinks;
+  readonly links: RelayLinks;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly entropy: Entropy;
@@ -33,40 +33,40 @@ export interface ForwarderOptions {
 }
 
 /** Bounds on the requests that await a response, for all callers together. */
-export const forwarderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_576 } as const;
+export const relaySenderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_576 } as const;
 
 const sweepIntervalMs = 250;
 /** The other member enforces a request's timeout. This much longer is allowed for its response to arrive. */
 const responseGraceMs = 250;
 const pingTimeoutMs = 2_000;
 
-interface PendingForward {
+interface PendingRelayedRequest {
   readonly peer: NodeId;
-  readonly kind: ForwardedRequest['kind'];
+  readonly kind: RelayedRequest['kind'];
   /** The caller's id of the request. */
   readonly requestId: number;
   readonly bytes: number;
   readonly deadlineMs: Millis;
-  readonly respond: (response: ForwardedResponse) => void;
+  readonly respond: (response: RelayedResponse) => void;
 }
 
-export class Forwarder {
-  private readonly pendingById = new Map<number, PendingForward>();
+export class RelaySender {
+  private readonly pendingById = new Map<number, PendingRelayedRequest>();
   private pendingBytes = 0;
   /** This tick's requests, by peer and caller. */
-  private readonly batchesByPeer = new Map<NodeId, Map<ForwardedCaller, ForwardedRequest[]>>();
-  private readonly outboxes = new Map<NodeId, ForwardingOutbox>();
-  private readonly callerIds = new WeakMap<ForwardedCaller, number>();
+  private readonly batchesByPeer = new Map<NodeId, Map<RelayedCaller, RelayedRequest[]>>();
+  private readonly outboxes = new Map<NodeId, RelayOutbox>();
+  private readonly callerIds = new WeakMap<RelayedCaller, number>();
   private lastRequestId: number | undefined;
   private readonly sweepCall = new ScheduledCall(() => this.sweep());
-  private readonly options: ForwarderOptions;
+  private readonly options: RelaySenderOptions;
 
-  constructor(options: ForwarderOptions) {
+  constructor(options: RelaySenderOptions) {
     this.options = options;
   }
 
   /** Calls `respond` exactly once, possibly before returning. */
-  forward(peer: NodeId, caller: ForwardedCaller, frame: ForwardedRequest, respond: PendingForward['respond']): void {
+  send(peer: NodeId, caller: RelayedCaller, frame: RelayedRequest, respond: PendingRelayedRequest['respond']): void {
     const { kind, requestId } = frame;
     const bytes = frameSizeBytes(frame);
     const rejection = this.findRejection(peer, bytes);
@@ -82,10 +82,10 @@ export class Forwarder {
     this.scheduleSweep();
   }
 
-  /** Why nothing can be forwarded to the peer now, or `undefined`. */
+  /** Why nothing can be relayed to the peer now, or `undefined`. */
   unavailableReason(peer: NodeId): string | undefined {
     const { nodeId, links } = this.options;
-    const state = links.forwardingStateFor(peer);
+    const state = links.relayStateFor(peer);
     if (state === 'up') return undefined;
     return state === 'down'
       ? `node ${nodeId} cannot forward the request: it is not connected to node ${peer}`
@@ -95,7 +95,7 @@ export class Forwarder {
   flush(): void {
     if (this.batchesByPeer.size === 0) return;
     for (const [peer, byCaller] of this.batchesByPeer) {
-      const outbox = this.outboxes.get(peer) ?? new ForwardingOutbox(peer, this.options.links, this.options.timers);
+      const outbox = this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
       this.outboxes.set(peer, outbox);
       for (const [caller, frames] of byCaller) {
         const { principal, address, supportsSlots, supportsHealth = false } = caller;
@@ -141,7 +141,7 @@ export class Forwarder {
   }
 
   /**
-   * A deposed leader may never respond, so the requests that were forwarded to it fail now, and their callers
+   * A deposed leader may never respond, so the requests that were relayed to it fail now, and their callers
    * retry on the new leader.
    */
   onLeaderChanged(leaderId: NodeId): void {
@@ -156,7 +156,7 @@ export class Forwarder {
   private findRejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
     const reason = this.unavailableReason(peer);
     if (reason !== undefined) return { code: 'UNAVAILABLE', message: reason };
-    const { requestsMax, bytesMax } = forwarderLimits;
+    const { requestsMax, bytesMax } = relaySenderLimits;
     // Requests that have already failed may still be queued.
     const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.queuedBytes ?? 0);
     if (this.pendingById.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
@@ -170,16 +170,16 @@ export class Forwarder {
     return ++this.lastRequestId;
   }
 
-  private batchFor(peer: NodeId, caller: ForwardedCaller): ForwardedRequest[] {
+  private batchFor(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
     if (this.batchesByPeer.size === 0) this.options.scheduleFlush();
-    const byCaller = this.batchesByPeer.get(peer) ?? new Map<ForwardedCaller, ForwardedRequest[]>();
+    const byCaller = this.batchesByPeer.get(peer) ?? new Map<RelayedCaller, RelayedRequest[]>();
     this.batchesByPeer.set(peer, byCaller);
     const frames = byCaller.get(caller) ?? [];
     byCaller.set(caller, frames);
     return frames;
   }
 
-  private failMatching(matches: (pending: PendingForward) => boolean, code: string, message: string): void {
+  private failMatching(matches: (pending: PendingRelayedRequest) => boolean, code: string, message: string): void {
     for (const [id, pending] of this.pendingById) {
       if (!matches(pending)) continue;
       const outcome = isMutation(pending.kind) ? 'unknown' : 'none';
@@ -187,7 +187,7 @@ export class Forwarder {
     }
   }
 
-  private finish(id: number, pending: PendingForward, response: ForwardedResponse): void {
+  private finish(id: number, pending: PendingRelayedRequest, response: RelayedResponse): void {
     this.pendingById.delete(id);
     this.pendingBytes -= pending.bytes;
     pending.respond(response);
@@ -205,7 +205,7 @@ export class Forwarder {
   }
 }
 
-function frameSizeBytes(frame: ForwardedRequest): number {
+function frameSizeBytes(frame: RelayedRequest): number {
   if (frame.kind === 'write') return frame.command.length;
   if (frame.kind === 'readTransaction') return frame.transaction.length;
   if ('start' in frame) return frame.start.length + (frame.end?.length ?? 0);
