@@ -5,9 +5,9 @@
 export class RunClock {
   private readonly originNs: bigint;
 
-  /** `base` is the run's time zero as given by another process (`serializedOrigin`). The default is now. */
-  constructor(base: bigint = process.hrtime.bigint()) {
-    this.originNs = base;
+  /** `originNs` is the run's time zero as given by another process (`serializedOrigin`). The default is now. */
+  constructor(originNs: bigint = process.hrtime.bigint()) {
+    this.originNs = originNs;
   }
 
   /** Time zero, serialized for other processes. */

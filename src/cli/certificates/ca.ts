@@ -89,7 +89,7 @@ export class Signer {
   /** `undefined` if the CA was created by another tool. */
   readonly clusterName: string | undefined;
   private readonly denyList: ReadonlySet<string>;
-  private readonly denyListPath: string;
+  private readonly denyListFile: string;
 
   /** Throws `UsageError` or `CONFIG`, with the file name, if the directory has no usable CA. */
   constructor(directory: string, nowMs: number) {
@@ -121,18 +121,18 @@ export class Signer {
       one === certificate || (clusterName !== undefined && caClusterName(one) === clusterName);
     this.clusterCas = this.trustedCas.filter(isOwn);
     this.clusterName = clusterName;
-    this.denyListPath = denyListFile;
+    this.denyListFile = denyListFile;
     this.denyList = existsSync(denyListFile) ? checkDenyList(readText(denyListFile)) : new Set();
   }
 
   /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */
   findSubjectProblem({ identity, publicKey }: Subject, earlier?: X509Certificate): string | undefined {
     const uri = identityUri(identity);
-    if (this.denyList.has(uri)) return `${uri} is denied in ${this.denyListPath}`;
+    if (this.denyList.has(uri)) return `${uri} is denied in ${this.denyListFile}`;
     if (this.denyList.has(computeKeyFingerprint(publicKey)))
-      return `the key of ${uri} is denied in ${this.denyListPath}`;
+      return `the key of ${uri} is denied in ${this.denyListFile}`;
     if (earlier !== undefined && this.denyList.has(certificateFingerprint(earlier))) {
-      return `the certificate of ${uri} is denied in ${this.denyListPath}`;
+      return `the certificate of ${uri} is denied in ${this.denyListFile}`;
     }
     const weakness = findKeyWeakness(publicKey);
     if (weakness !== undefined) return `the key of ${uri} is not accepted: ${weakness}`;

@@ -195,15 +195,15 @@ class RequestRecord implements RequestBase {
   private readonly owner: RequestOwner;
 
   constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineCallback) {
-    const rule = requestTraits(request);
+    const traits = requestTraits(request);
     this.owner = owner;
     this.request = request;
-    this.traits = rule;
-    this.isWrite = rule.category === 'write';
-    this.readFrom = rule.readFrom(request);
-    this.needsLatestState = rule.needsLatestState(request);
-    this.needsSeenRevision = rule.needsSeenRevision(request);
-    this.bytes = rule.sizeBytes(request);
+    this.traits = traits;
+    this.isWrite = traits.category === 'write';
+    this.readFrom = traits.readFrom(request);
+    this.needsLatestState = traits.needsLatestState(request);
+    this.needsSeenRevision = traits.needsSeenRevision(request);
+    this.bytes = traits.sizeBytes(request);
     this.done = done;
     this.submittedAtMs = nowMs;
     this.timeoutMs = timeoutMs;

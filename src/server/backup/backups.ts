@@ -108,14 +108,14 @@ class OpenBackup implements StreamSource {
     context: BackupsContext,
     writer: BackupStoreWriter,
     options: BackupOptions,
-    out: StreamSink,
-    closed: () => void,
+    sink: StreamSink,
+    onClosed: () => void,
   ) {
     this.writer = writer;
     this.context = context;
     this.options = options;
-    this.sink = out;
-    this.onClosed = closed;
+    this.sink = sink;
+    this.onClosed = onClosed;
     this.requestedMs = Math.floor(context.env.clock.wallMs());
   }
 

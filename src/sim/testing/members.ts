@@ -30,10 +30,10 @@ export class Membership {
   /** The revision at which the last restore left the cluster. */
   private restoredRevision: number | undefined;
 
-  constructor(world: World, roundTripMs: number, wait: WaitUntil) {
+  constructor(world: World, roundTripMs: number, waitUntil: WaitUntil) {
     this.world = world;
     this.roundTripMs = roundTripMs;
-    this.waitUntil = wait;
+    this.waitUntil = waitUntil;
     for (const machine of world.machines) this.placeAtDistance(machine);
   }
 

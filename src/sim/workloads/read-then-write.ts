@@ -30,13 +30,13 @@ export class ReadThenWrite {
     steps: readonly HistoryStep[],
     readFrom: ReadFrom,
     timeLeftMs: () => number,
-    end: (result: OperationResult) => void,
+    onResult: (result: OperationResult) => void,
   ) {
     this.engine = engine;
     this.steps = steps;
     this.readFrom = readFrom;
     this.timeLeftMs = timeLeftMs;
-    this.onResult = end;
+    this.onResult = onResult;
   }
 
   begin(): void {

@@ -108,10 +108,10 @@ class TxnResponseBuilder {
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
 
-  constructor(view: ReadView, written: Revision, deleted: ReadonlyMap<LeafStep, number>) {
+  constructor(view: ReadView, writeRevision: Revision, deletedCountByStep: ReadonlyMap<LeafStep, number>) {
     this.view = view;
-    this.writeRevision = written;
-    this.deletedCountByStep = deleted;
+    this.writeRevision = writeRevision;
+    this.deletedCountByStep = deletedCountByStep;
     this.revision = view.revision;
   }
 

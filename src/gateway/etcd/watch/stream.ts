@@ -12,7 +12,7 @@ import { parseSpan } from '../kv/keys.js';
 import type { Message } from '../proto/schema.js';
 import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
-import { LargeRevisionPermit } from './assembly-permit.js';
+import { LargeRevisionPermit } from './large-revision-permit.js';
 import { WatchCreationBudget } from './create-budget.js';
 import { Watcher, type WatcherOwner, type WatchResponse } from './watcher.js';
 
@@ -70,12 +70,17 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private isEnded = false;
   private finishServing: (error?: Error) => void = () => undefined;
 
-  constructor(context: EtcdContext, shared: SharedWatchResources, call: EtcdCall, out: ResponseStream<WatchResponse>) {
+  constructor(
+    context: EtcdContext,
+    shared: SharedWatchResources,
+    call: EtcdCall,
+    responses: ResponseStream<WatchResponse>,
+  ) {
     this.context = context;
     this.largeRevisionPermit = shared.largeRevisionPermit;
     this.watchCreationBudget = shared.watchCreationBudget;
     this.call = call;
-    this.responses = out;
+    this.responses = responses;
   }
 
   serve(requests: ReceivedRequests<Message<'WatchRequest'>>): Promise<void> {

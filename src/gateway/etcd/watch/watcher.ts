@@ -11,7 +11,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError, type EtcdError } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
-import type { RevisionEventCollector, LargeRevisionPermit } from './assembly-permit.js';
+import type { RevisionEventCollector, LargeRevisionPermit } from './large-revision-permit.js';
 import { omitPrevious, splitIntoFragments, groupEvents, type EventGroup } from './events.js';
 
 export type WatchResponse = MessageInit<'WatchResponse'>;

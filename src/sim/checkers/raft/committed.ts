@@ -49,10 +49,10 @@ export class CommittedChecker implements RaftChecker {
   /** The last index at which each node's current state machine was compared. */
   private readonly lastCheckedIndexByNode = new Map<NodeId, LogIndex>();
 
-  /** `acknowledgedBy` returns the last index that a member acknowledged and has not replaced since. */
-  constructor(violations: Violations, acknowledgedBy: (nodeId: NodeId) => LogIndex) {
+  /** `acknowledgedIndexFor` returns the last index that a member acknowledged and has not replaced since. */
+  constructor(violations: Violations, acknowledgedIndexFor: (nodeId: NodeId) => LogIndex) {
     this.violations = violations;
-    this.acknowledgedIndexFor = acknowledgedBy;
+    this.acknowledgedIndexFor = acknowledgedIndexFor;
   }
 
   /** The last index that any node ever showed as committed. */

@@ -79,11 +79,11 @@ class LinearizationSearch {
   private valueAtFurthestDepth = absentValueId;
   private furthestReturnNs = 0;
 
-  constructor(register: PrunedRegister, budget: SearchBudget, optionals: OptionalWriteMode) {
+  constructor(register: PrunedRegister, budget: SearchBudget, optionalWriteMode: OptionalWriteMode) {
     const { definiteOperations, optionalWriteGroups, neverReadValueId } = register;
     this.register = register;
     this.budget = budget;
-    this.optionalWriteMode = optionals;
+    this.optionalWriteMode = optionalWriteMode;
     this.operationCount = definiteOperations.length;
     this.expectedValues = Int32Array.from(definiteOperations, ({ expectedValue }) => expectedValue);
     this.writtenValues = Int32Array.from(definiteOperations, ({ writtenValue }) => writtenValue);

@@ -59,25 +59,25 @@ export class VisitedConfigurations {
 }
 
 /**
- * The non-dominated vectors of optional-class use counts with which one configuration was reached. Their
+ * The non-dominated vectors of use counts of optional write groups with which one configuration was reached. Their
  * number is bounded, because each new vector is compared with all of them. A vector that does not fit is not
  * stored, so it may be explored again but is never wrongly skipped.
  */
 class UseCountVectors {
-  /** The vectors, concatenated; each has one count per class. */
+  /** The vectors, concatenated; each has one count per group. */
   private readonly counts: number[] = [];
   private readonly groupCount: number;
   private readonly vectorBytes: number;
   private readonly budget: SearchBudget;
 
   /** `nameBytes` is the size of the configuration's key. */
-  constructor(classes: number, nameBytes: number, budget: SearchBudget) {
-    this.groupCount = classes;
-    this.vectorBytes = nameBytes + 8 * classes;
+  constructor(groupCount: number, nameBytes: number, budget: SearchBudget) {
+    this.groupCount = groupCount;
+    this.vectorBytes = nameBytes + 8 * groupCount;
     this.budget = budget;
   }
 
-  /** Returns false if an earlier visit used no more of any class. */
+  /** Returns false if an earlier visit used no more of any group. */
   add(used: readonly number[]): boolean {
     const { counts, groupCount, budget } = this;
     let start = 0;

@@ -269,12 +269,12 @@ class NodeNetwork implements Network {
     virtualNetwork: VirtualNetwork,
     process: VirtualProcess,
     handler: () => NetworkHandler,
-    onEffect: () => void,
+    beforeSideEffect: () => void,
   ) {
     this.virtualNetwork = virtualNetwork;
     this.process = process;
     this.handler = handler;
-    this.beforeSideEffect = onEffect;
+    this.beforeSideEffect = beforeSideEffect;
   }
 
   dial(peerId: NodeId, address: string): void {

@@ -14,25 +14,25 @@ export class LargeRevisionPermit {
   private holder: RevisionEventCollector | undefined;
   private readonly waiters = new Set<RevisionEventCollector>();
 
-  isHeldBy(assembler: RevisionEventCollector): boolean {
-    return this.holder === assembler;
+  isHeldBy(collector: RevisionEventCollector): boolean {
+    return this.holder === collector;
   }
 
-  isHeldOnTransport(outlet: WatchTransport): boolean {
-    return this.holder?.transport === outlet;
+  isHeldOnTransport(transport: WatchTransport): boolean {
+    return this.holder?.transport === transport;
   }
 
   /** Takes the permit, or else joins the wait queue and returns false. */
-  acquire(assembler: RevisionEventCollector): boolean {
-    this.holder ??= assembler;
-    if (this.holder !== assembler) this.waiters.add(assembler);
-    return this.holder === assembler;
+  acquire(collector: RevisionEventCollector): boolean {
+    this.holder ??= collector;
+    if (this.holder !== collector) this.waiters.add(collector);
+    return this.holder === collector;
   }
 
   /** Gives up the permit or the position in the queue. */
-  release(assembler: RevisionEventCollector): void {
-    this.waiters.delete(assembler);
-    if (this.holder !== assembler) return;
+  release(collector: RevisionEventCollector): void {
+    this.waiters.delete(collector);
+    if (this.holder !== collector) return;
     this.holder = undefined;
     for (const next of this.waiters) {
       this.waiters.delete(next);
