@@ -71,7 +71,10 @@ const slowReaderError = new KvorumError(
 
 export class HeavyReads {
   private readonly options: HeavyReadsOptions;
-  /** The queue of each caller, in round-robin order. */
+  /**
+   * The queue of each caller, in round-robin order. This is not a `FairQueue`, because a caller is skipped while it has
+   * too many running reads or its connection is full.
+   */
   private readonly queuesByCaller = new Map<Caller, CallerQueue>();
   private runningCount = 0;
   private waitingCount = 0;

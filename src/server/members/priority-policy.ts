@@ -4,6 +4,7 @@
 // twice as long after each time that it lost the leadership or failed to take it. Every member counts these failures,
 // because the member that fails may restart and forget them, and because any member may be the next leader.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Millis, NodeId } from '../../base/env.js';
 
 /** How long a successor must have been fit, and the other voters unchanged, in units of `electionTimeoutMsMax`. */
@@ -123,8 +124,9 @@ export class PriorityPolicy {
     for (const [nodeId, { wellConnectedAtMs, fitSinceMs = Infinity }] of this.historyByVoter) {
       if (wellConnectedAtMs < nowMs) continue;
       const priority = this.announcementOf(nodeId, nowMs)?.priority ?? 0;
-      const backOffFactor = Math.min(2 ** (this.countFailures(nodeId, nowMs) - 1), backOffFactorMax);
-      const waitMs = this.settleMs * Math.max(backOffFactor, isCalm ? 1 : unrestFactorMax);
+      const repeatedFailures = Math.max(0, this.countFailures(nodeId, nowMs) - 1);
+      const backOffMs = exponentialBackoffMs(repeatedFailures, this.settleMs, backOffFactorMax * this.settleMs);
+      const waitMs = Math.max(backOffMs, this.settleMs * (isCalm ? 1 : unrestFactorMax));
       const remainingMs = fitSinceMs + waitMs - nowMs;
       if (priority > best.priority && remainingMs <= 0) best = { nodeId, priority };
       if (remainingMs <= this.announcementLifetimeMs) imminentPriority = Math.max(imminentPriority, priority);

@@ -2,6 +2,7 @@
 // dial and accept links. A partition is a set of directed host pairs, so any topology is possible, including
 // one-way cuts.
 
+import { exponentialBackoffMs } from '../../../base/backoff.js';
 import type { Identity, LinkId, Network, NetworkHandler, NodeId, RemoteOrigin } from '../../../base/env.js';
 import { HashRng, deriveStreamId } from '../hash-rng.js';
 import { LinkTable } from './link-table.js';
@@ -33,8 +34,8 @@ interface Listener {
 
 /** How long a node or client waits for an address that does not respond. */
 export const connectTimeoutUs = 500_000;
-const redialUsMin = 20_000;
-const redialUsMax = 500_000;
+const redialMsMin = 20;
+const redialMsMax = 500;
 
 /** The name of the cluster in its certificates. */
 export const virtualClusterName = 'sim';
@@ -417,8 +418,8 @@ class NodeNetwork implements Network {
 
   /** Doubles with each failure up to a bound; half of it is jitter. */
   private backOffUs(dialing: DialState): number {
-    const longest = Math.min(redialUsMax, redialUsMin * 2 ** dialing.failureCount);
-    return longest / 2 + (this.virtualNetwork.rng.fraction() * longest) / 2;
+    const longestUs = 1_000 * exponentialBackoffMs(dialing.failureCount, redialMsMin, redialMsMax);
+    return longestUs / 2 + (this.virtualNetwork.rng.fraction() * longestUs) / 2;
   }
 }
 
