@@ -31,9 +31,10 @@ const handshakeSizeStepBytes = 200;
 const uncertainListTtlMs = 3_600_000;
 
 const certificatesBySocket = new WeakMap<TLSSocket, PeerCertificates>();
-/** The least recently used list is first. All connections of the process share them, as they share the leak. */
+/** The least recently used list is first. All scopes of the process share the limit, as they share the leak. */
 const listsByHandshake = new Map<string, RememberedList>();
 let rememberedBytes = 0;
+let lastScope = 0;
 /** Whether `getPeerX509Certificate` leaks. It is known after the first peer that has sent a CA certificate. */
 let isReadingLeaky: boolean | undefined;
 
@@ -46,11 +47,19 @@ export function readPeerLeaf(socket: TLSSocket): X509Certificate | undefined {
 }
 
 /**
+ * Returns a new scope for `readPeerCertificates`, which uses a remembered list only in the scope that has read it. Each
+ * node needs its own, because the embedded nodes of one process can have different deny lists.
+ */
+export function createListScope(): number {
+  return ++lastScope;
+}
+
+/**
  * Everything that the peer sent; `undefined` if it sent no certificate. A process that runs for long must call it
  * only after OpenSSL has accepted the chain, because each new chain may leak.
  */
-export function readPeerCertificates(socket: TLSSocket, nowMs = Date.now()): PeerCertificates | undefined {
-  const peer = certificatesBySocket.get(socket) ?? readOrRecall(socket, nowMs);
+export function readPeerCertificates(socket: TLSSocket, scope = 0, nowMs = Date.now()): PeerCertificates | undefined {
+  const peer = certificatesBySocket.get(socket) ?? readOrRecall(socket, scope, nowMs);
   if (peer !== undefined) certificatesBySocket.set(socket, peer);
   return peer;
 }
@@ -78,14 +87,14 @@ function preserveCertificates(this: TLSSocket): void {
   if (peer !== undefined) certificatesBySocket.set(this, peer);
 }
 
-function readOrRecall(socket: TLSSocket, nowMs: number): PeerCertificates | undefined {
+function readOrRecall(socket: TLSSocket, scope: number, nowMs: number): PeerCertificates | undefined {
   const receivedBytes = isReadingLeaky === false ? undefined : countReceivedBytes(socket);
   if (receivedBytes === undefined) return readCompleteList(socket);
   const path = readPath(socket);
   const [leaf] = path;
   if (leaf === undefined) return undefined;
   const pathHash = createHash('sha256').update(Buffer.concat(path)).digest('base64');
-  const handshake = `${pathHash} ${Math.floor(receivedBytes / handshakeSizeStepBytes)}`;
+  const handshake = `${scope} ${pathHash} ${Math.floor(receivedBytes / handshakeSizeStepBytes)}`;
   const known = listsByHandshake.get(handshake);
   if (known !== undefined && nowMs < known.untilMs) {
     remember(handshake, known);

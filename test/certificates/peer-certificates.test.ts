@@ -76,6 +76,6 @@ test.each([
   for (let round = 0; round < 4; round++) for (const socket of await handshake(sent)) readPeerCertificates(socket);
   const [, client] = (await handshake(sent)) as [TLSSocket, TLSSocket];
   const read = vi.spyOn(client, 'getPeerX509Certificate');
-  readPeerCertificates(client, laterMs);
+  readPeerCertificates(client, undefined, laterMs);
   expect(read).toHaveBeenCalled();
 });

@@ -80,13 +80,13 @@ export const intermediateMutants: readonly Mutant[] = [
   },
   {
     id: 'CA7',
-    name: 'a new node uses the certificate lists that an earlier node of the process has remembered',
+    name: 'a node uses the certificate lists that another node of the process has remembered',
     test: {
       file,
-      name: 'a new node does not rely on the certificates that a client sent to an earlier node of the process',
+      name: 'a node does not rely on the certificates that a client sent to another node of the process',
     },
     edits: [
-      { file: 'transport/tls-policy.ts', find: 'forgetPeerCertificates();\n  }', replace: '}' },
+      { file: 'transport/tls-policy.ts', find: 'listScope = createListScope()', replace: 'listScope = 0' },
       alwaysRememberLists,
     ],
   },

@@ -116,15 +116,17 @@ test('a denied cross-signed CA is noticed on every connection, and only while it
   }
 });
 
-test('a new node does not rely on the certificates that a client sent to an earlier node of the process', async () => {
+test('a node does not rely on the certificates that a client sent to another node of the process', async () => {
   const crossSign = (): pki.Issued => makeCa('services', { by: makeCa('other'), key: services.key });
   const [allowed, denied] = [crossSign(), crossSign()];
-  const earlier = await startNode({ tls: policyOf(n1, [root]), routes });
-  expect(await responseOf(earlier, orders, services, denied)).toBe('ok');
-  const node = await startNode({ tls: policyOf(n1, [root], certificateFingerprint(denied.certificate)), routes });
-  expect(await responseOf(node, orders, services, allowed)).toBe('ok');
-  const later = await startNode({ tls: policyOf(n1, [root], certificateFingerprint(denied.certificate)), routes });
-  expect(await responseOf(later, orders, services, denied)).toMatch('its CA (CN=services) is denied');
+  const startDenying = (): Promise<TestNode> =>
+    startNode({ tls: policyOf(n1, [root], certificateFingerprint(denied.certificate)), routes });
+  const first = await startNode({ tls: policyOf(n1, [root]), routes });
+  const [second, third] = [await startDenying(), await startDenying()];
+  expect(await responseOf(first, orders, services, denied)).toBe('ok');
+  expect(await responseOf(second, orders, services, allowed)).toBe('ok');
+  expect(await responseOf(third, orders, services, denied)).toMatch('its CA (CN=services) is denied');
+  expect(await responseOf(await startDenying(), orders, services, allowed)).toBe('ok');
 });
 
 test('nodes that trust only an intermediate link up, also after a reload', async () => {
