@@ -73,7 +73,7 @@ export function addStartCommand(program: Command): void {
       new Option('--token <token>', 'with --join: the token printed by `kvorum member token`').env('KVORUM_JOIN_TOKEN'),
     )
     .option('--replace <id>', 'with --join: the member to replace once this node has caught up')
-    .option('--learner', 'with --join: replicate the data and serve reads, but never vote')
+    .option('--learner', 'with --join: replicate the data and serve reads, but do not vote unless promoted by hand')
     .addOption(joinTokenFileOption())
     .option(
       '--restore <backup>',
