@@ -123,7 +123,7 @@ test('a task that has left its partition does not join the waiters of its orderi
   await reached(f, gate);
   await f.jobs.handle('c').cancel();
   gate.open();
-  await f.jobs.handle('l').result();
+  await f.jobs.handle('l').result({ timeoutMs: 60_000 });
   expect([seen.join(''), await unfinished(f), f.errors]).toEqual(['abdefghijkl', [], []]);
   expect(await f.jobs.handle('c').status()).toMatchObject({ state: 'cancelled' });
 });
