@@ -507,4 +507,13 @@ describe('cert show', () => {
     expect(later).toMatch(/^warning: certs\/node-n1.crt expired on .{10}: /m);
     expect(out).toMatch(/\d, expired$/m);
   });
+
+  test('does not suggest a rotation for an expired CA, which cannot be rotated', async () => {
+    await cert('init', 'shop', '--days', '5');
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
+    await expectRejection(/the CA in certs\/ca.crt has expired/, 'rotate', '--yes');
+    const { messages } = await cert('show');
+    expect(messages).toMatch(/^warning: certs\/ca.crt expired on .{10}: .*kvorum cert init --folder <new directory>/);
+    expect(messages).not.toContain('rotate');
+  });
 });

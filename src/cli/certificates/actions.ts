@@ -131,14 +131,21 @@ export async function runShow(given: string | undefined, { folder: directory, js
     return;
   }
   for (const report of reports) for (const line of reportLines(report)) await writeLine(line);
-  for (const { file, daysLeft, validUntil, isAuthority } of reports) {
+  for (const report of reports) {
+    const { file, daysLeft, validUntil } = report;
     if (daysLeft > warnWithinDays) continue;
-    const [command, effect] = isAuthority ? ['rotate', 'replaces it'] : ['renew', 'renews it'];
-    const certificateDirectory = isNode ? directory : dirname(file);
+    const advice = expiryAdvice(report, isNode ? directory : dirname(file));
     printMessage(
-      `${colorize('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${formatDay(validUntil)}: ${suggestedCommand(command, certificateDirectory)} ${effect}`,
+      `${colorize('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${formatDay(validUntil)}: ${advice}`,
     );
   }
+}
+
+function expiryAdvice({ isAuthority, daysLeft }: CertificateReport, directory: string): string {
+  if (!isAuthority) return `${suggestedCommand('renew', directory)} renews it`;
+  if (daysLeft >= 0) return `${suggestedCommand('rotate', directory)} replaces it`;
+  // A rotation refuses to begin with a CA that has expired.
+  return 'create a new CA with kvorum cert init --folder <new directory>, or remove this one from the file if it has been replaced';
 }
 
 async function printReportsAsJson(reports: readonly CertificateReport[]): Promise<void> {

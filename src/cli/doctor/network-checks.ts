@@ -71,6 +71,10 @@ function expiryProblems(label: string, leftMs: number): Problem[] {
       'Run kvorum cert renew where the CA key is, or renew it with your own CA, and copy the new file to the node. It needs no restart.';
     return [problem(`its certificate ${when}`, advice)];
   }
-  const advice = 'Replace the CA with kvorum cert rotate. If it has been replaced, remove it from ca.crt.';
+  const replacement =
+    leftMs < 0
+      ? 'Create a new CA with kvorum cert init --folder <new directory>, and issue all certificates again.'
+      : 'Replace the CA with kvorum cert rotate.';
+  const advice = `${replacement} If the CA has already been replaced, remove it from ca.crt.`;
   return [problem(`the CA certificate ${label} ${when}`, advice)];
 }
