@@ -183,7 +183,7 @@ function checkFlags(flags: StartConfigFlags): void {
   }
   if (replace !== undefined && learner === true) {
     throw new UsageError(
-      '--learner cannot be used with --replace: a learner never votes, so it cannot replace a member',
+      '--learner cannot be used with --replace: a learner is not promoted automatically, so it cannot replace a member',
     );
   }
 }
