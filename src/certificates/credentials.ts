@@ -212,7 +212,9 @@ function checkValidityPeriod(certificate: X509Certificate, source: string, time:
   const { subject, validFrom, validTo } = certificate;
   const label = `${source} (${formatDistinguishedName(subject)})`;
   if (parseExpiryMs(certificate) < time.nowMs) {
-    const advice = isCaCertificate(certificate) ? '' : ': renew it (kvorum cert renew)';
+    const advice = isCaCertificate(certificate)
+      ? ': replace the CA and the certificates that it signed'
+      : ': renew it (kvorum cert renew)';
     throw new KvorumError('CONFIG', `${label} has expired (it was valid until ${validTo})${advice}`);
   }
   throw new KvorumError(

@@ -251,7 +251,7 @@ describe('a set of credentials', () => {
     const ended = createCa('shop', generateKey(), expired);
     const both = { ...ca, text: ended + ca.text };
     expect(new Credentials({ ca: both, certificate, key }, nowMs).cas).toHaveLength(2);
-    expect(() => new Credentials({ ca: { ...ca, text: ended } }, nowMs)).toThrow('has expired');
+    expect(() => new Credentials({ ca: { ...ca, text: ended } }, nowMs)).toThrow(/has expired .*replace the CA/);
   });
 
   test('is accepted with the passphrase of its key', () => {

@@ -508,12 +508,29 @@ describe('cert show', () => {
     expect(out).toMatch(/\d, expired$/m);
   });
 
-  test('does not suggest a rotation for an expired CA, which cannot be rotated', async () => {
+  test('suggests neither a rotation nor a renewal once the only CA has expired', async () => {
     await cert('init', 'shop', '--days', '5');
+    await cert('node', 'n1', '--days', '4');
     vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 6 * dayMs });
-    await expectRejection(/the CA in certs\/ca.crt has expired/, 'rotate', '--yes');
+    const command = 'kvorum cert init <cluster> --folder <new directory>';
+    await expectRejection(command, 'rotate', '--yes');
     const { messages } = await cert('show');
-    expect(messages).toMatch(/^warning: certs\/ca.crt expired on .{10}: .*kvorum cert init --folder <new directory>/);
-    expect(messages).not.toContain('rotate');
+    expect(messages).toMatch(new RegExp(`^warning: certs/ca.crt expired on .{10}: .*${command}`, 'm'));
+    expect(messages).toMatch(/^warning: certs\/node-n1.crt expired on .{10}: its CA has expired/m);
+    expect(messages).not.toMatch(/cert (rotate|renew)/);
+    await expectRejection(/^(?!.*rotate).*certs\/ca.crt already exists: .*--folder/, 'init', 'shop');
+  });
+
+  test('suggests finishing a rotation that began before the old CA expired', async () => {
+    await cert('init', 'shop', '--days', '5');
+    await cert('node', 'n1', '--days', '4');
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 4 * dayMs });
+    await cert('rotate');
+    vi.setSystemTime(Date.now() + 2 * dayMs);
+    const { messages } = await cert('show');
+    expect(messages).toMatch(/^warning: certs\/ca.crt expired on .{10}: kvorum cert rotate replaces it$/m);
+    await cert('rotate', '--yes');
+    await cert('rotate', '--yes');
+    expect((await cert('show')).out).not.toContain('expired');
   });
 });

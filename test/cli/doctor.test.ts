@@ -183,7 +183,7 @@ test.each<[string, Changes, RegExp[]]>([
   [
     'an expired CA',
     { metrics: left('ab12', -3) },
-    [/^critical certificates n1 the CA certificate ab12 expired 3 days ago.*kvorum cert init --folder/],
+    [/^critical certificates n1 the CA certificate ab12 expired 3 days ago.*remove it.*cert init <cluster>/],
   ],
   ['an expiring CA', { metrics: left('ab12', 10) }, [/^warning certificates n1 the CA .*kvorum cert rotate/]],
   ['an open listener', { metrics: { kvorum_open_to_anyone: 1 } }, [/^warning certificates n1/]],

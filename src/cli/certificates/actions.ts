@@ -9,7 +9,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { alignColumns, colorize, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { promptLine } from '../terminal/prompt.js';
 import { formatDay, initCa, readTrustedCas } from './ca.js';
-import { warnWithinDays } from './defaults.js';
+import { newCaCommand, warnWithinDays } from './defaults.js';
 import { suggestedCommand } from './files.js';
 import { describeCertificates, fetchCertificate, isAddress, type CertificateReport } from './listing.js';
 import { issueCertificates, signRequests, readClusterFile, type IssuedFile } from './issue.js';
@@ -134,18 +134,26 @@ export async function runShow(given: string | undefined, { folder: directory, js
   for (const report of reports) {
     const { file, daysLeft, validUntil } = report;
     if (daysLeft > warnWithinDays) continue;
-    const advice = expiryAdvice(report, isNode ? directory : dirname(file));
+    const advice = expiryAdvice(report, reports, isNode ? directory : dirname(file));
     printMessage(
       `${colorize('yellow', 'warning')}: ${file} ${daysLeft < 0 ? 'expired' : 'expires'} on ${formatDay(validUntil)}: ${advice}`,
     );
   }
 }
 
-function expiryAdvice({ isAuthority, daysLeft }: CertificateReport, directory: string): string {
-  if (!isAuthority) return `${suggestedCommand('renew', directory)} renews it`;
-  if (daysLeft >= 0) return `${suggestedCommand('rotate', directory)} replaces it`;
-  // A rotation refuses to begin with a CA that has expired.
-  return 'create a new CA with kvorum cert init --folder <new directory>, or remove this one from the file if it has been replaced';
+/** An expired CA signs nothing, so it can neither renew a certificate nor begin a rotation. It can still finish one. */
+function expiryAdvice(report: CertificateReport, reports: readonly CertificateReport[], directory: string): string {
+  const caName = report.isAuthority ? report.subject : report.issuer;
+  const cas = reports.filter(({ isAuthority, subject }) => isAuthority && subject === caName);
+  const hasCaExpired = cas.length > 0 && cas.every(({ daysLeft }) => daysLeft < 0);
+  if (!report.isAuthority) {
+    return hasCaExpired
+      ? 'its CA has expired, so replace the CA first'
+      : `${suggestedCommand('renew', directory)} renews it`;
+  }
+  return hasCaExpired
+    ? `remove it from the file if it is no longer used. Otherwise create a new CA with ${newCaCommand}, or with the tool that created this one`
+    : `${suggestedCommand('rotate', directory)} replaces it`;
 }
 
 async function printReportsAsJson(reports: readonly CertificateReport[]): Promise<void> {

@@ -17,6 +17,7 @@ import {
 } from '../../certificates/issue.js';
 import { certificateFingerprint, computeKeyFingerprint, findKeyWeakness } from '../../certificates/verify.js';
 import { UsageError } from '../terminal/exit-codes.js';
+import { newCaCommand } from './defaults.js';
 import { suggestedCommand, createFile, prepareKeyDirectory, readKeyFile, readText } from './files.js';
 
 const dayMs = 86_400_000;
@@ -55,14 +56,19 @@ export function initCa(directory: string, cluster: string, days: number, nowMs: 
     throw new UsageError(`${JSON.stringify(cluster)} is not a valid cluster name: it must be ${nameRuleText}`);
   }
   if (existsSync(cas)) {
-    throw new UsageError(
-      `${cas} already exists: ${suggestedCommand('rotate', directory)} replaces the CA, and --folder selects a different directory for a new CA`,
-    );
+    const rotation = hasOnlyExpiredCas(directory, nowMs)
+      ? ''
+      : `${suggestedCommand('rotate', directory)} replaces the CA, and `;
+    throw new UsageError(`${cas} already exists: ${rotation}--folder selects a different directory for a new CA`);
   }
   prepareKeyDirectory(directory);
   if (!existsSync(caKeyFile)) createFile(caKeyFile, encodePrivateKey(generateKey()), 'secret');
   const pem = createCa(cluster, readKeyFile(caKeyFile), validityForDays(days, nowMs));
   createFile(cas, pem, 'open');
+}
+
+function hasOnlyExpiredCas(directory: string, nowMs: number): boolean {
+  return readTrustedCas(directory).every((ca) => daysLeft(ca, nowMs) < 0);
 }
 
 export function encodePrivateKey(key: KeyObject): string {
@@ -112,7 +118,7 @@ export class Signer {
     }
     if (Date.parse(certificate.validTo) < nowMs) {
       throw new UsageError(
-        `the CA in ${cas} has expired (${certificate.validTo}): create a new one with kvorum cert init --folder <new directory>`,
+        `the CA in ${cas} has expired (${certificate.validTo}): create a new one with ${newCaCommand}`,
       );
     }
     this.ca = { certificate, key };

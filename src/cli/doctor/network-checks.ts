@@ -1,5 +1,6 @@
 // The `kvorum doctor` checks of what nodes need in order to work together: clocks and certificates.
 
+import { newCaCommand } from '../certificates/defaults.js';
 import { smallestSkewMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { ClusterObservation } from './observation.js';
 import {
@@ -71,10 +72,9 @@ function expiryProblems(label: string, leftMs: number): Problem[] {
       'Run kvorum cert renew where the CA key is, or renew it with your own CA, and copy the new file to the node. It needs no restart.';
     return [problem(`its certificate ${when}`, advice)];
   }
-  const replacement =
+  const advice =
     leftMs < 0
-      ? 'Create a new CA with kvorum cert init --folder <new directory>, and issue all certificates again.'
-      : 'Replace the CA with kvorum cert rotate.';
-  const advice = `${replacement} If the CA has already been replaced, remove it from ca.crt.`;
+      ? `If the CA has been replaced, remove it from ca.crt. Otherwise create a new CA with ${newCaCommand} or your own tool, and issue all certificates again.`
+      : 'Replace the CA with kvorum cert rotate. If it has been replaced, remove it from ca.crt.';
   return [problem(`the CA certificate ${label} ${when}`, advice)];
 }
