@@ -61,6 +61,26 @@ export function describeChartOnServer(server: () => KubeApiserver): void {
         }
       });
 
+      test('the documented copy of a pod mounts its volume, runs no node and is not part of the Service', async () => {
+        const labels = { 'pod-security.kubernetes.io/enforce': 'restricted' };
+        await server().request('POST', '/api/v1/namespaces', { metadata: { name: 'rescue', labels } });
+        const { template } = statefulSetOf(await render(helm, withOptions));
+        const data = { name: 'data', persistentVolumeClaim: { claimName: 'data-kvorum-2' } };
+        const pods = '/api/v1/namespaces/rescue/pods';
+        const spec = { ...template.spec, nodeName: 'machine-2', volumes: [...template.spec.volumes, data] };
+        await server().request('POST', pods, { metadata: { name: 'kvorum-2', labels: { team: 'a' } }, spec });
+        const step = /^kubectl (debug .*)$/m.exec(readPage('operations/kubernetes.md'))?.[1] ?? '';
+        await run(kubectl, ['--namespace', 'rescue', ...step.split(' ')]);
+        const { body } = await server().request('GET', `${pods}/rescue`);
+        expect(body).toMatchObject({
+          spec: { nodeName: 'machine-2', containers: [{ name: 'kvorum', command: ['sleep', 'infinity'] }] },
+        });
+        expect(body).toHaveProperty('spec.volumes', expect.arrayContaining([data]));
+        const container = ['args', 'startupProbe', 'livenessProbe'].map((field) => `spec.containers.0.${field}`);
+        for (const path of ['metadata.labels', 'spec.initContainers', ...container])
+          expect(body).not.toHaveProperty(path);
+      });
+
       test('the documented step stores a join token, and an upgrade keeps it', async () => {
         const release = ['kvorum', chartPath, '--namespace', 'chart'];
         await run(helm, ['install', ...release, '--create-namespace']);
