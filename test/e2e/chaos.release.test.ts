@@ -19,19 +19,6 @@ import { endless, type FaultLine, linesOf, expectInterrupted } from './chaos-out
 afterEach(cleanUpAll);
 
 describe('kvorum chaos', () => {
-  test('loses the whole cluster, restores it from a backup and verifies the restored data', async () => {
-    const out = join(temporaryDirectory(), 'out');
-    const flags = ['--seconds', '8', '--seed', '3', '--clients', '1', '--faults', 'kill,loss', '--out', out];
-    const { code, stdout, stderr } = await runCommand(['chaos', ...flags]);
-    expect(code, `${stdout}\n${stderr}`).toBe(0);
-    const { checks } = JSON.parse(readFileSync(join(out, 'verdict.json'), 'utf8')) as {
-      checks: { name: string; result: string; words: string }[];
-    };
-    const restored = checks.find(({ name }) => name === 'restored');
-    expect(restored?.result, restored?.words).toBe('holds');
-    expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
-  });
-
   test.each(['loss', 'rescue'])('the first cluster ends with %s, and the recovered data is verified', async (last) => {
     const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
     // On a busy machine, a run can end before any key was read under a live lease.

@@ -1,4 +1,4 @@
-// `kvorum chaos` from the command line: a short run with several faults, and invalid arguments.
+// `kvorum chaos` from the command line: a short run with several faults, a restore, and invalid arguments.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -67,6 +67,19 @@ describe('kvorum chaos', () => {
     expect(readFileSync(join(out, 'report.html'), 'utf8')).toContain(summary);
     expect(readdirSync(join(out, 'logs')).sort()).toEqual(['n1.log', 'n2.log', 'n3.log']);
     expect(existsSync(join(out, 'data'))).toBe(false);
+  });
+
+  test('loses the whole cluster, restores it from a backup and verifies the restored data', async () => {
+    const out = join(temporaryDirectory(), 'out');
+    const flags = ['--seconds', '8', '--seed', '3', '--clients', '1', '--faults', 'kill,loss', '--out', out];
+    const { code, stdout, stderr } = await runCommand(['chaos', ...flags]);
+    expect(code, `${stdout}\n${stderr}`).toBe(0);
+    const { checks } = JSON.parse(readFileSync(join(out, 'verdict.json'), 'utf8')) as {
+      checks: { name: string; result: string; words: string }[];
+    };
+    const restored = checks.find(({ name }) => name === 'restored');
+    expect(restored?.result, restored?.words).toBe('holds');
+    expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
   });
 
   test.each([

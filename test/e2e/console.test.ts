@@ -1,5 +1,5 @@
 // The console's files on an ordinary node, and `kvorum console` and `kvorum dev --tls` for a browser without a
-// client certificate. The screens are tested in test/integration/console.release.test.ts.
+// client certificate. The screens are tested in test/integration/console.test.ts.
 
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';

@@ -1,4 +1,4 @@
-// Checks the Helm chart against a real kube-apiserver. `etcd/kubernetes.release.test.ts` runs these tests on its
+// Checks the Helm chart against a real kube-apiserver. `etcd/kubernetes.test.ts` runs these tests on its
 // server, because starting one is expensive.
 
 import { dirname, delimiter } from 'node:path';

@@ -401,7 +401,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await screenshot('queue');
     await click('Next page');
     await page.getByRole('link', { name: 'mail-61' }).click();
-    await shows(/Fatal: <img[^]*console\.release\.test/, region('Latest error'));
+    await shows(/Fatal: <img[^]*console\.test/, region('Latest error'));
     await screenshot('dead-letter');
     await page.getByRole('link', { name: /Tasks of approvals/ }).click();
     isBroken = false;
