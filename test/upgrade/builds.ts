@@ -1,49 +1,95 @@
-// Builds an earlier commit from the repository's history into a temporary directory.
+// Builds an earlier commit from the repository's history, and keeps the build for other test files and later runs.
 
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import ts from 'typescript';
-import { transformWithOxc } from 'vite';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { connect } from '../../src/client/index.js';
-import { root } from '../e2e/doc-examples.js';
-import { temporaryDirectory } from '../e2e/processes.js';
 
 /** The commit of each release. The first one has no version of its own: it also reports 0.1.0. */
-export const releases = { first: 'a046669', '0.1.0': '13795380', '0.2.0': 'eaaec4ba', '0.3.0': '1f435107' } as const;
+export const releases = {
+  first: 'a046669',
+  '0.1.0': '13795380',
+  '0.2.0': 'eaaec4ba',
+  '0.3.0': '1f435107',
+  '0.4.0': 'a9c0c1d5',
+} as const;
 
-/** Returns the directory of the package. It uses the current `node_modules`, and its types are stripped, not checked. */
-export async function buildOf(commit: string): Promise<string> {
-  const directory = temporaryDirectory();
-  execFileSync('tar', ['-x'], { cwd: directory, input: archiveOf(commit) });
-  symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
-  const sources = readdirSync(join(directory, 'src'), { recursive: true, encoding: 'utf8' });
-  for (const path of sources.filter((name) => name.endsWith('.ts'))) {
-    const source = join(directory, 'src', path);
-    const code = await javaScriptOf(source);
-    const target = join(directory, 'dist', path.replace(/\.ts$/, '.js'));
-    mkdirSync(dirname(target), { recursive: true });
-    writeFileSync(target, code);
+/** The latest release, from which users upgrade to this version. */
+export const previousRelease = '0.4.0' satisfies keyof typeof releases;
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+/** Here, a build finds the current dependencies, and `npm ci` deletes it together with the compilers that made it. */
+const cacheDirectory = join(root, 'node_modules/.cache/kvorum-builds');
+/** A change to this file invalidates the cached builds. */
+const builderHash = createHash('sha256')
+  .update(readFileSync(new URL(import.meta.url)))
+  .digest('hex')
+  .slice(0, 8);
+
+/** Returns the directory of the package. All tests share it, so none may change it. */
+export async function buildOf(revision: string): Promise<string> {
+  const commit = resolveCommit(revision);
+  const directory = join(cacheDirectory, `${commit.slice(0, 12)}-${builderHash}`);
+  if (existsSync(directory)) return directory;
+  mkdirSync(cacheDirectory, { recursive: true });
+  const partial = mkdtempSync(`${directory}-partial-`);
+  try {
+    await buildInto(partial, commit);
+    renameSync(partial, directory);
+  } catch (error) {
+    rmSync(partial, { recursive: true, force: true });
+    // Another worker may have finished the same build first.
+    if (!existsSync(directory)) throw error;
   }
   return directory;
 }
 
-/** Oxc is many times faster than TypeScript, but needs a runtime package to lower `using` for Node 20. */
-async function javaScriptOf(path: string): Promise<string> {
-  const text = readFileSync(path, 'utf8');
-  if (!/\busing \w+ =/.test(text)) return (await transformWithOxc(text, path)).code;
-  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
-  return ts.transpileModule(text, { compilerOptions }).outputText;
+function resolveCommit(revision: string): string {
+  try {
+    return git('rev-parse', '--verify', '--quiet', `${revision}^{commit}`).toString().trim();
+  } catch (cause) {
+    throw new Error(`cannot read commit ${revision}; in a shallow clone, run git fetch --unshallow`, { cause });
+  }
 }
 
-function archiveOf(commit: string): Buffer {
-  const paths = ['bin', 'src', 'package.json', 'tsconfig.json'];
-  try {
-    return execFileSync('git', ['archive', commit, ...paths], { cwd: root, maxBuffer: 2 ** 28 });
-  } catch (cause) {
-    throw new Error(`cannot read commit ${commit}; in a shallow clone, run git fetch --unshallow`, { cause });
+function git(...args: string[]): Buffer {
+  return execFileSync('git', args, { cwd: root, maxBuffer: 2 ** 28 });
+}
+
+/** The types are stripped, not checked. */
+async function buildInto(directory: string, commit: string): Promise<void> {
+  const archive = git('archive', commit, 'bin', 'src', 'package.json', 'tsconfig.json');
+  execFileSync('tar', ['-x'], { cwd: directory, input: archive });
+  const sources = readdirSync(join(directory, 'src'), { recursive: true, encoding: 'utf8' });
+  const transpile = await loadTranspiler();
+  for (const path of sources.filter((name) => name.endsWith('.ts'))) {
+    const code = await transpile(join(directory, 'src', path));
+    const target = join(directory, 'dist', path.replace(/\.ts$/, '.js'));
+    mkdirSync(dirname(target), { recursive: true });
+    writeFileSync(target, code);
   }
+}
+
+/** Oxc is many times faster than TypeScript, but needs a runtime package to lower `using` for Node 20. */
+async function loadTranspiler(): Promise<(path: string) => Promise<string>> {
+  const [{ transformWithOxc }, { default: ts }] = await Promise.all([import('vite'), import('typescript')]);
+  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
+  return async (path) => {
+    const text = readFileSync(path, 'utf8');
+    if (/\busing \w+ =/.test(text)) return ts.transpileModule(text, { compilerOptions }).outputText;
+    return (await transformWithOxc(text, path)).code;
+  };
 }
 
 /** The `connect` of a built package. */
