@@ -6,11 +6,11 @@ import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import * as client from '../../src/client/index.js';
 import * as kit from '../../src/kit/index.js';
-import { nodeSettings } from '../../src/server/config/node-config.js';
 import * as server from '../../src/embedded/index.js';
 import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';
+import { clusterFileFields, type ClusterFileField } from '../cluster-file-fields.js';
 import { httpSurface } from './surface-http.js';
 
 const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing, 'kvorum/kit': kit };
@@ -30,14 +30,20 @@ export async function runtimeSurface(): Promise<string[]> {
       ...('labelName' in metric ? [`metric ${name} label ${metric.labelName}`] : []),
     ]),
     ...nodeEventKinds.map((kind) => `log-event ${kind}`),
-    ...Object.entries(nodeSettings).flatMap(([group, settings]) =>
-      Object.keys(settings).map((name) => `setting ${group}.${name}`),
-    ),
-    ...Object.entries(server.defaultNodeConfig).flatMap(([group, values]) =>
-      Object.entries(values as object).map(([name, value]) => `default ${group}.${name} ${String(value)}`),
-    ),
+    ...clusterFileFields().flatMap(settingLines),
+    ...Object.entries(server.defaultNodeConfig).flatMap(([name, value]) => defaultLines(name, value)),
     ...httpSurface(),
   ];
+}
+
+function settingLines({ path, isRequired, types, choices }: ClusterFileField): string[] {
+  const details = [...types, ...choices.map((choice) => `choice ${choice}`), ...(isRequired ? [] : ['optional'])];
+  return [`setting ${path}`, ...details.map((detail) => `setting ${path} ${detail}`)];
+}
+
+function defaultLines(path: string, value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return [`default ${path} ${String(value)}`];
+  return Object.entries(value).flatMap(([name, inner]) => defaultLines(`${path}.${name}`, inner));
 }
 
 function commandLines(command: Command): string[] {

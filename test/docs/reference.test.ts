@@ -6,8 +6,10 @@ import { errorCodes } from '../../src/base/errors.js';
 import type { Setting } from '../../src/base/settings.js';
 import { nodeSettings } from '../../src/server/config/node-config.js';
 import { metrics } from '../../src/server/observability/metrics.js';
+import { clusterFileFields, type ClusterFileField } from '../cluster-file-fields.js';
 import { logEventRows } from './log-events.js';
 import { code, expectSections, root, table } from './markdown.js';
+import { settingComment } from './setting-comments.js';
 
 function formatNumber(value: number, unit: Setting['unit']): string {
   if (unit === 'ms') return `${value.toLocaleString('en')} ms`;
@@ -25,12 +27,22 @@ function settingRow(name: string, { default: preset, min, max, unit, description
   return [code(name), formatNumber(preset, unit), bounds, message];
 }
 
-test('the settings page matches the declared settings', async () => {
-  const rows = Object.entries(nodeSettings).flatMap(([group, settings]) =>
-    Object.entries<Setting>(settings).map(([name, setting]) => settingRow(`${group}.${name}`, setting)),
+function fieldRow({ path, isRequired, types, choices }: ClusterFileField): string[] {
+  const type = types.join(' or ') + (choices.length > 0 ? `: ${choices.map(code).join(', ')}` : '');
+  return [code(path), type, settingComment(path) + (isRequired ? ' Required.' : '')];
+}
+
+test('the settings page lists every field of the cluster file', async () => {
+  const tuning = new Map<string, Setting>(
+    Object.entries(nodeSettings).flatMap(([group, settings]) =>
+      Object.entries<Setting>(settings).map(([name, setting]) => [`${group}.${name}`, setting] as const),
+    ),
   );
+  const tuningRows = [...tuning].map(([path, setting]) => settingRow(path, setting));
+  const otherFields = clusterFileFields().filter(({ path }) => !tuning.has(path));
   await expectSections('reference/settings.md', {
-    settings: table(['setting', 'default', 'bounds', 'description'], rows),
+    fields: table(['setting', 'type', 'description'], otherFields.map(fieldRow)),
+    settings: table(['setting', 'default', 'bounds', 'description'], tuningRows),
   });
 });
 

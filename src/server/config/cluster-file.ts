@@ -92,32 +92,42 @@ const addressMapSchema = z.record(
 );
 
 const tlsSchema = z.strictObject({
+  /** The directory of the TLS files, relative to the cluster file. Default: `certs`. */
   folder: z.string().min(1).optional(),
   ca: z.string().min(1).optional(),
   cert: z.string().min(1).optional(),
   key: z.string().min(1).optional(),
   denied: z.string().min(1).optional(),
+  /** `none` lets clients connect without a certificate. Default: `required`. */
   clients: z.enum(['required', 'none']).optional(),
   names: addressMapSchema.optional(),
 });
 
-/** The shape of the file. The Helm chart derives the schema of its `settings` value from it. */
+/** The shape of the file. The manual's list of settings and the schema of the Helm chart are derived from it. */
 export const clusterFileSchema = z.strictObject({
+  /** The cluster name used in its certificates. Required with `tls`. */
   name: z.string().refine(isValidIdentityName, `must be ${nameRuleText}`).optional(),
   tls: tlsSchema.optional(),
   members: z
     .array(
       z.strictObject({
+        /** The name of the node, as given to `--node`. */
         id: z.string().refine(isNodeId, `must be ${nodeIdRuleText}`),
+        /** The host:port at which other members and clients reach the node. */
         address: addressSchema,
+        /** The host:port that the node binds, if it differs from `address`. */
         listen: addressSchema.optional(),
+        /** A host:port at which the node serves health checks without TLS. */
         health: addressSchema.optional(),
+        /** The priority for leadership, from 0 to 1,000. Default: 0. */
         priority: z.number().refine(isPriority, `must be ${priorityRuleText}`).optional(),
       }),
     )
     .min(1)
     .max(membersMax),
+  /** Whether the leader serves reads of level `leaderLease` without contacting a quorum. Default: `false`. */
   leaderLease: z.boolean().optional(),
+  /** Whether the leader drops history when a voter is short of disk space. Default: `true`. */
   dropHistoryOnLowDisk: z.boolean().optional(),
   ...settingGroups,
   http: httpSchema.optional(),
