@@ -13,7 +13,13 @@ test('a cluster of 0.1.0 is upgraded under load, with its client library still c
   expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
   expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
 });
+
 test('a cluster of 0.2.0 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.2.0']));
   expect(result).toMatchObject({ fromLevel: 9, toLevel: formatLevels.max, refusedBefore: [] });
+});
+
+test('a cluster of 0.3.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.3.0']));
+  expect(result).toMatchObject({ fromLevel: 10, toLevel: formatLevels.max, refusedBefore: [] });
 });

@@ -3,7 +3,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { formatLevels } from '../../src/kv/format-level.js';
 import { freePorts } from '../ports.js';
-import { buildOf, connectOf, releases } from '../upgrade/builds.js';
+import { buildOf, connectOf, previousRelease, releases } from '../upgrade/builds.js';
 import { MixedCluster } from '../upgrade/cluster.js';
 import { rollingUpgrade } from '../upgrade/rolling-upgrade.js';
 import { waitTimeoutMs } from '../waiting.js';
@@ -12,8 +12,8 @@ import { connectTo, cleanUpAll, onCleanup } from './processes.js';
 
 afterEach(cleanUpAll);
 
-test('a cluster of 0.3.0 is upgraded under load, with its client library still connected', async () => {
-  const result = await rollingUpgrade(await buildOf(releases['0.3.0']));
+test('a cluster of the previous release is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases[previousRelease]));
   expect(result).toMatchObject({ fromLevel: 10, toLevel: formatLevels.max, refusedBefore: [] });
 });
 

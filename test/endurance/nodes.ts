@@ -11,11 +11,11 @@ import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import type { NodeLaunch } from '../../src/local/local-cluster.js';
 import { Injector, type FaultName as SystemCallFault } from '../integration/system-calls/injector.js';
+import { previousRelease } from '../upgrade/builds.js';
 import type { Requirement } from './requirements.js';
 import { longLivedNodeId, type Rig } from './rig.js';
 
 /** The release that the nodes run until the upgrade. */
-export const earlierRelease = '0.3.0';
 export const nodeIds = ['n1', 'n2', 'n3'];
 const restartableNodeIds = nodeIds.filter((id) => id !== longLivedNodeId);
 /** Longer than a node's reload interval, because a node that is starting may have read the files before a step. */
@@ -27,7 +27,7 @@ const provocationsMax = 6;
 
 export interface NodesOptions {
   readonly seed: number;
-  /** The package directory of `earlierRelease`. */
+  /** The package directory of `previousRelease`. */
   readonly earlierBuild: string;
   /** The compiled fail-call.c. */
   readonly library: string;
@@ -80,7 +80,7 @@ export class Nodes {
       return [...described].join();
     };
     const before = await describe();
-    if (!before.startsWith(`${earlierRelease} `)) throw new Error(`the nodes began with ${before}`);
+    if (!before.startsWith(`${previousRelease} `)) throw new Error(`the nodes began with ${before}`);
     for (const nodeId of nodeIds) {
       this.upgradedIds.add(nodeId);
       await this.inject(rig, 'restart', nodeId, 0);
@@ -92,7 +92,7 @@ export class Nodes {
     });
     await rig.untilHealthy();
     const after = await describe();
-    if (after.startsWith(`${earlierRelease} `) || !after.endsWith(` ${level}`))
+    if (after.startsWith(`${previousRelease} `) || !after.endsWith(` ${level}`))
       throw new Error(`the upgrade to format level ${level} ended with ${after}`);
     rig.confirm(
       'rolling upgrade',

@@ -9,12 +9,12 @@ import { formatCommand } from '../../src/chaos/format.js';
 import type * as Session from '../../src/cli/commands/chaos-session.js';
 import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
 import { buildLibrary } from '../integration/system-calls/injector.js';
-import { buildOf, releases } from '../upgrade/builds.js';
+import { buildOf, previousRelease, releases } from '../upgrade/builds.js';
 import { copyPackage } from './build.js';
 import { shopServices } from './deployments.js';
 import { editsByMutant, loginTtlEdit } from './edits.js';
 import { longForm, shortForm } from './forms.js';
-import { earlierRelease, nodeIds } from './nodes.js';
+import { nodeIds } from './nodes.js';
 import { waitMsMax } from './rig.js';
 import { EnduranceScenario } from './scenario.js';
 
@@ -39,8 +39,8 @@ function parseOptions() {
 
 async function run({ isShort, seed, out, mutant }: ReturnType<typeof parseOptions>): Promise<boolean> {
   const form = isShort ? shortForm : longForm;
-  console.log(`building ${earlierRelease} and a copy of this release`);
-  const earlierBuild = await buildOf(releases[earlierRelease]);
+  console.log(`building ${previousRelease} and a copy of this release`);
+  const earlierBuild = await buildOf(releases[previousRelease]);
   const build = copyPackage([
     ...(isShort ? [loginTtlEdit(form.loginTtlMs)] : []),
     ...(editsByMutant[mutant ?? ''] ?? []),

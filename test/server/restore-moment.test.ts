@@ -224,17 +224,20 @@ test.each([undefined, 1])('the keys of a range are read at a revision, with %s b
   expect(readdirSync(scratch)).toEqual([]);
 });
 
-test.each(['0.1.0', '0.2.0', '0.3.0'])('a backup of %s has the keys that its client read in the past', async (name) => {
-  const directory = directoryOf({});
-  const { past } = unpackFixture(`data-${name}`, directory);
-  const file = join(directory, 'fixture.backup');
-  const backup = await openBackupAtMoment([file], signal, { revision: past.revision });
-  const entries = await readKeys(backup, { revision: past.revision, start: '', end: undefined });
-  await backup.close();
-  expect(
-    entries.map(({ key, value, modRevision }) => [Buffer.from(key).toString('hex'), value.length, modRevision]),
-  ).toEqual(past.entries.map(({ keyHex, valueBytes, modRevision }) => [keyHex, valueBytes, modRevision]));
-  const { period } = await readBackupSummary(Readable.from([readFileSync(file)]));
-  const time = new Date(period?.endMs ?? 0).toISOString();
-  expect(await choose(file, { time })).toMatchObject({ revision: backup.header.revision });
-});
+test.each(['0.1.0', '0.2.0', '0.3.0', '0.4.0'])(
+  'a backup of %s has the keys that its client read in the past',
+  async (name) => {
+    const directory = directoryOf({});
+    const { past } = unpackFixture(`data-${name}`, directory);
+    const file = join(directory, 'fixture.backup');
+    const backup = await openBackupAtMoment([file], signal, { revision: past.revision });
+    const entries = await readKeys(backup, { revision: past.revision, start: '', end: undefined });
+    await backup.close();
+    expect(
+      entries.map(({ key, value, modRevision }) => [Buffer.from(key).toString('hex'), value.length, modRevision]),
+    ).toEqual(past.entries.map(({ keyHex, valueBytes, modRevision }) => [keyHex, valueBytes, modRevision]));
+    const { period } = await readBackupSummary(Readable.from([readFileSync(file)]));
+    const time = new Date(period?.endMs ?? 0).toISOString();
+    expect(await choose(file, { time })).toMatchObject({ revision: backup.header.revision });
+  },
+);
