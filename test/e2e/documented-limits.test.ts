@@ -334,16 +334,12 @@ describe('the cluster file', () => {
     'raft.linkDownElectionMsMax': { linkDownElectionMsMin: 1 },
     'wal.quotaBytes': { segmentBytes: 65_536 },
   };
-  // The tables of the etcd API, backups and JWTs also have settings that are not numbers, and tests of their own.
-  const rows = rowsOf('settings.md');
-  const hasOwnTable = ([cell = '']: string[]): boolean => /^`(etcd|backup|jwt)\./.test(cell);
-  const settings = rows
-    .filter((row) => !hasOwnTable(row))
-    .flatMap(([cell = '', , bounds = '']) => {
-      const [min, max] = numbersOf(bounds);
-      const name = cell.replaceAll('`', '');
-      return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
-    });
+  const rows = rowsOf('settings.md', '<!-- fields:');
+  const settings = rowsOf('settings.md', '<!-- settings:').flatMap(([cell = '', , bounds = '']) => {
+    const [min, max] = numbersOf(bounds);
+    const name = cell.replaceAll('`', '');
+    return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
+  });
 
   test('has its settings on the page', () => expect(settings.length).toBeGreaterThan(60));
 
