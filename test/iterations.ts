@@ -7,3 +7,8 @@ export const isFullRun = process.env['KVORUM_TEST_FULL'] === '1';
 export function iterations(full: number, short = Math.ceil(full / 10)): number {
   return isFullRun ? full : short;
 }
+
+/** Variants of one behaviour: all of them in a full run, otherwise only the first. */
+export function variants<T>(...all: T[]): T[] {
+  return all.slice(0, iterations(all.length, 1));
+}

@@ -13,7 +13,7 @@ export const tierPatterns = {
   e2e: ['test/e2e/**/*.test.ts', 'test/**/*.e2e.test.ts'],
   /** Needs programs other than Node, npm and git. */
   integration: ['test/integration/**/*.test.ts'],
-  /** Too long for CI. Only `npm run test:release` runs it. */
+  /** Repetition, long runs and outside systems. Only `npm run test:release` runs it. */
   release: ['test/**/*.release.test.ts'],
 };
 
@@ -33,6 +33,10 @@ export function findTestFile(stem: string): string {
 
 /** These start first, so that no run ends with one worker on a long file. */
 export const longestFiles: readonly string[] = [
+  'test/e2e/two-events.test.ts',
+  'test/e2e/chaos-modes.test.ts',
+  'test/e2e/procedures.test.ts',
+  'test/e2e/members.test.ts',
   'test/e2e/chaos.test.ts',
   'test/sim/first-seeds.slow.test.ts',
   'test/kit/task/workloads.slow.test.ts',

@@ -17,7 +17,7 @@ jobs:
   stages:
     name: ${{ matrix.stages }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:

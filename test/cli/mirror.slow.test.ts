@@ -4,6 +4,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { Backlog } from '../../src/mirror/backlog.js';
+import { recordKey } from '../../src/mirror/record.js';
 import { takeOver } from '../../src/mirror/takeover.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
@@ -495,4 +496,20 @@ test('the backlog returns whole revisions in bounded steps, with each key once',
   expect(backlog.isFull).toBe(false);
   add(8, [put('large', 8, 100_000)]);
   expect(backlog.isFull).toBe(true);
+});
+
+test('a revision too large for one transaction is written in pieces, and again after an interruption', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await fill(source, 10_000);
+  await pair.bring();
+  const { revision, deleted } = await source.delete({ prefix: 'k' });
+  expect(deleted).toBe(10_000);
+  const dying = failing(target, (call) => (call === 4 ? Promise.reject(new Error('killed')) : undefined));
+  expect(await pair.mirror({ target: dying }).ended).toMatchObject({ message: 'killed' });
+  expect(await stateOf(target)).toHaveLength(8_000);
+  expect((await target.get(recordKey))?.json()).toMatchObject({ revision: revision - 1, partial: revision });
+  await pair.bring();
+  expect(await stateOf(target)).toEqual([]);
+  expect((await target.get(recordKey))?.json()).not.toHaveProperty('partial');
 });

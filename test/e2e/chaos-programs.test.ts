@@ -3,7 +3,17 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { cleanUpAll, connectTo, pressCtrlC, processRuns, runCommand } from './processes.js';
+import { waitTimeoutMs } from '../waiting.js';
+import {
+  cleanUpAll,
+  commandPath,
+  connectTo,
+  pressCtrlC,
+  processRuns,
+  runCommand,
+  temporaryDirectory,
+  untilGone,
+} from './processes.js';
 import { startPausing } from './paused-program.js';
 
 afterEach(cleanUpAll);
@@ -47,5 +57,22 @@ test.each([
 ])('%j is rejected before anything starts', async (flags, message) => {
   const { code, stderr } = await runCommand(['chaos', ...flags]);
   expect(stderr).toContain(message);
+  expect(code).toBe(2);
+});
+
+test('no process of a program outlives a SIGKILL of kvorum chaos', async () => {
+  const { running, app, command, untilPaused } = await startPausing();
+  await untilPaused();
+  running.child.kill('SIGKILL');
+  await untilGone([app.pid, command.pid]);
+});
+
+test('a program that locks the run out gets an explanation, not a violation', async () => {
+  const kvorum = `"${process.execPath}" "${commandPath}"`;
+  const script = `${kvorum} access user put admin --role root && export KVORUM_TOKEN=$(${kvorum} access token create admin) && ${kvorum} access enable`;
+  const flags = ['--faults', 'none', '--clients', '1', '--command-timeout', `${waitTimeoutMs}ms`];
+  const out = join(temporaryDirectory(), 'out');
+  const { code, stderr } = await runCommand(['chaos', ...flags, '--out', out, '--', 'sh', '-c', script]);
+  expect(stderr).toContain('a program turned access control on');
   expect(code).toBe(2);
 });

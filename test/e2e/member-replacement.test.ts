@@ -1,4 +1,4 @@
-// Replaces one member under write load. members.release.test.ts covers the other membership changes.
+// Replaces one member under write load. members.test.ts covers the other membership changes.
 
 import { afterEach, expect, test } from 'vitest';
 import { ChangingCluster, untilVoters } from './changing-cluster.js';

@@ -1,10 +1,14 @@
-// One row of the table of procedures. `procedures.release.test.ts` runs all of them.
+// Every procedure of `procedures.ts` with a member down, and in a full run also after a restore.
 
-import { afterEach, test } from 'vitest';
-import { runProcedure } from './procedures.js';
+import { afterEach, describe, test } from 'vitest';
+import { variants } from '../iterations.js';
+import { procedures, runProcedure, type Situation } from './procedures.js';
 import { cleanUpAll } from './processes.js';
 
 afterEach(cleanUpAll);
 
-test('a member that was down during a restore refuses to return with its old data', () =>
-  runProcedure('restore', 'with a member down'));
+describe.each(Object.keys(procedures) as (keyof typeof procedures)[])('%s', (name) => {
+  test.each(variants<Situation>('with a member down', 'after a restore'))('%s', (situation) =>
+    runProcedure(name, situation),
+  );
+});

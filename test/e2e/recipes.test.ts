@@ -4,6 +4,7 @@ import ts from 'typescript';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
+import { compileErrorsOf } from './compile-examples.js';
 import { root } from './doc-examples.js';
 import { cleanUpAll, startProgram, startSingleNode, type RunningCommand } from './processes.js';
 import { fastify, nest, decorators } from './recipe-sources.js';
@@ -64,4 +65,8 @@ test('the services keep sessions, limit rates, follow flags, report an outage an
     { code: 0, stderr: '' },
     { signal: 'SIGTERM', stderr: '' },
   ]);
+});
+
+test('the recipes compile', () => {
+  expect(compileErrorsOf([fastify, nest], decorators)).toEqual([]);
 });

@@ -25,6 +25,15 @@ function planFile(plan: unknown): string {
 }
 
 describe('seeds', () => {
+  test('print one JSON document, and accept a string as seed', async () => {
+    const parts = ['sim', '--seeds', '2', '--seed', 'b713c12', ...quick, '--json', '--workers', '1'];
+    const { code, stdout, stderr } = await runCommand(parts);
+    expect(code, stderr).toBe(0);
+    const report = JSON.parse(stdout) as Record<string, unknown>;
+    expect(report).toMatchObject({ seeds: 2, passed: 2, failed: 0, failures: [], interrupted: false });
+    expect(Object.keys(report['coverage'] as object)).toContain('elections');
+  });
+
   test('pass, with coverage and rates; nothing is written', async () => {
     const cwd = temporaryDirectory();
     const { code, stdout, stderr } = await runCommand(['sim', '--seeds', '3', ...quick], { cwd });
@@ -38,6 +47,14 @@ describe('seeds', () => {
 });
 
 describe('a plan file', () => {
+  test('can be replaced by a seed, whose plan is generated and printed', async () => {
+    const parts = ['sim', '--replay', '5', '--nodes', '3', '--faults', 'kill'];
+    const { code, stdout, stderr } = await runCommand(parts, { cwd: temporaryDirectory() });
+    expect(code, stderr).toBe(0);
+    expect(stdout).toContain('is leader in term');
+    expect(stdout).toContain('seed 5: 1 passed, 0 failed');
+  });
+
   test('is replayed with its trace as text and as JSON lines', async () => {
     const plan = planOf(5, { safetyMs: 4_000, nodes: 3, families: ['kill'] });
     const traceFile = join(temporaryDirectory(), 'trace.ndjson');

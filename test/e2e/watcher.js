@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Helper for `watcher.release.test.ts`. Appends each batch of a watch to a file as one line, with its position. After
+// Helper for `watcher.test.ts`. Appends each batch of a watch to a file as one line, with its position. After
 // a restart it resumes from the last line.
 //
 //   node test/e2e/watcher.js FILE PREFIX ENDPOINT...

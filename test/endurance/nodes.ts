@@ -15,7 +15,6 @@ import { previousRelease } from '../upgrade/builds.js';
 import type { Requirement } from './requirements.js';
 import { longLivedNodeId, type Rig } from './rig.js';
 
-/** The release that the nodes run until the upgrade. */
 export const nodeIds = ['n1', 'n2', 'n3'];
 const restartableNodeIds = nodeIds.filter((id) => id !== longLivedNodeId);
 /** Longer than a node's reload interval, because a node that is starting may have read the files before a step. */

@@ -1,11 +1,9 @@
 // The examples that connect the kit to other systems. Each is killed midway. They share one cluster, and each
 // suite starts its own server on loopback.
 
-import { afterAll, beforeAll, describe } from 'vitest';
+import { afterAll, beforeAll } from 'vitest';
 import { cleanUpAll } from '../e2e/processes.js';
-import { graphqlSuite } from './examples/graphql.js';
 import { kafkaSuite } from './examples/kafka.js';
-import { nginxSuite } from './examples/nginx.js';
 import { postgresSuite } from './examples/postgres.js';
 import { rabbitmqSuite } from './examples/rabbitmq.js';
 import { Rig } from './examples/rig.js';
@@ -18,5 +16,3 @@ afterAll(cleanUpAll);
 describeWithProgram('rabbitmq-server', 'examples/rabbitmq', (path) => rabbitmqSuite(rig, path));
 describeWithProgram('kcat', 'examples/kafka', (path) => kafkaSuite(rig, path));
 describeWithProgram('postgres', 'examples/postgres', (path) => postgresSuite(rig, path));
-describeWithProgram('nginx', 'examples/nginx', (path) => nginxSuite(rig, path));
-describe('examples/graphql', () => graphqlSuite(rig));

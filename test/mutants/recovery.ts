@@ -62,7 +62,7 @@ export const recoveryMutants: readonly Mutant[] = [
     id: 'DR7',
     name: 'a piece of a large revision is recorded as the whole of it',
     test: {
-      file: 'test/cli/mirror.release.test.ts',
+      file: 'test/cli/mirror.slow.test.ts',
       name: 'a revision too large for one transaction is written in pieces, and again after an interruption',
     },
     edits: [{ file: 'mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' }],

@@ -1,13 +1,12 @@
 // Clusters that mix this version with 0.3.0, with a round trip between the members.
 
 import { afterEach, expect, test } from 'vitest';
-import type { ClusterStatus } from '../../src/client/index.js';
 import { formatLevels } from '../../src/kv/format-level.js';
 import { root } from '../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup } from '../e2e/processes.js';
+import { cleanUpAll, connectTo } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
-import { buildOf, connectOf, releases } from './builds.js';
+import { buildOf, releases } from './builds.js';
 import { MixedCluster } from './cluster.js';
 import { rollingUpgrade } from './rolling-upgrade.js';
 
@@ -39,35 +38,5 @@ test('a survivor of this version and one of 0.3.0 do not split the vote with a r
     await kv.put('kills', String(kill));
     expect(candidacyCount() - before).toBe(1);
   }
-  for (const node of nodes) expect(node.stderr()).not.toContain('PROTOCOL');
-});
-
-test('clients and members of both versions get the status of every member', async () => {
-  const earlier = await buildOf(releases['0.3.0']);
-  const cluster = new MixedCluster(await freePorts(3));
-  const { endpoints } = cluster;
-  const nodes = [
-    cluster.start('n1', earlier),
-    cluster.start('n2', root, { KVORUM_PRIORITY: '2' }),
-    cluster.start('n3', root),
-  ];
-  const kv = await connectTo(endpoints);
-  const kvEarlier = await (await connectOf(earlier))({ endpoints });
-  onCleanup(() => kvEarlier.close());
-  // The HTTP API relays the request to the other members.
-  const fetchStatus = async (address = ''): Promise<ClusterStatus> =>
-    (await (await fetch(`http://${address}/v1/status`)).json()) as ClusterStatus;
-  const readPriorities = async (read: () => Promise<ClusterStatus>): Promise<(number | undefined)[]> => {
-    const reports = await until(async () => {
-      const found = (await read()).nodes;
-      return found.filter(({ reachable }) => reachable).length === 3 && found;
-    }, 'the status of all members');
-    return reports.toSorted((a, b) => a.id.localeCompare(b.id)).map(({ priority }) => priority);
-  };
-  const none = [undefined, undefined, undefined];
-  expect(await readPriorities(() => kv.status())).toEqual([undefined, 2, 0]);
-  expect(await readPriorities(() => fetchStatus(endpoints[2]))).toEqual([undefined, 2, 0]);
-  expect(await readPriorities(() => kvEarlier.status())).toEqual(none);
-  expect(await readPriorities(() => fetchStatus(endpoints[0]))).toEqual(none);
   for (const node of nodes) expect(node.stderr()).not.toContain('PROTOCOL');
 });

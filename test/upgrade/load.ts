@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import type { KvorumClient } from '../../src/client/index.js';
-import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
+import { isFullRun } from '../iterations.js';
+import { AbortWait, aWhile, waitTimeoutMs, until } from '../waiting.js';
 
 const writerCount = 4;
 
@@ -74,6 +75,8 @@ export class Load {
       await client.update(`${prefix}counter/${writer}`, (entry) => String(Number(entry?.text() ?? 0) + 1));
       await client.put(this.keyOf(writer, round), this.keyOf(writer, round));
       this.rounds[writer] = round + 1;
+      // Without a pause, the writers take the CPU time that the restarting nodes need.
+      if (!isFullRun) await aWhile(50);
     }
   }
 

@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { makeJoinToken } from '../../src/server/local-data-dir.js';
+import { variants } from '../iterations.js';
 import { buildOf, releases } from '../upgrade/builds.js';
 import { until } from '../waiting.js';
 import { freeAddress, names, OperatedCluster } from './operated-cluster.js';
@@ -61,33 +62,36 @@ describe('a copy at new addresses', () => {
     await expectOnlyListed(copy, dialed);
   });
 
-  test.each(['current', '0.2.0'])('that keeps an address of the %s original sends no client there', async (release) => {
-    const original = await OperatedCluster.begin(
-      release === '0.2.0' ? { build: await buildOf(releases[release]) } : {},
-    );
-    const copy = await original.copy();
-    const [kept = '', own = ''] = [original.listed.get('n3'), copy.listed.get('n3')];
-    copy.list('n3', kept);
-    await original.startAll();
-    await original.untilVoters();
-    await copy.startAll(['n1', 'n2']);
-    for (const name of ['n1', 'n2']) await copy.untilLogs(name, 'memberUnconfirmed');
-    const endpoints = ['--endpoints', copy.listed.get('n1') ?? ''];
-    await copy.must('put', 'staging', '1', ...endpoints);
-    const status = await copy.must('status', ...endpoints);
-    expect(status.stdout).toContain(`node n3 at ${kept} is not advertised to clients`);
-    expect(status.stdout).not.toMatch(/^n3 /m);
-    await original.untilVoters();
-    expect(await original.withClient((client) => client.get('staging'))).toBeUndefined();
+  test.each(variants('current', '0.2.0'))(
+    'that keeps an address of the %s original sends no client there',
+    async (release) => {
+      const original = await OperatedCluster.begin(
+        release === '0.2.0' ? { build: await buildOf(releases[release]) } : {},
+      );
+      const copy = await original.copy();
+      const [kept = '', own = ''] = [original.listed.get('n3'), copy.listed.get('n3')];
+      copy.list('n3', kept);
+      await original.startAll();
+      await original.untilVoters();
+      await copy.startAll(['n1', 'n2']);
+      for (const name of ['n1', 'n2']) await copy.untilLogs(name, 'memberUnconfirmed');
+      const endpoints = ['--endpoints', copy.listed.get('n1') ?? ''];
+      await copy.must('put', 'staging', '1', ...endpoints);
+      const status = await copy.must('status', ...endpoints);
+      expect(status.stdout).toContain(`node n3 at ${kept} is not advertised to clients`);
+      expect(status.stdout).not.toMatch(/^n3 /m);
+      await original.untilVoters();
+      expect(await original.withClient((client) => client.get('staging'))).toBeUndefined();
 
-    await copy.stop('n1', 'n2');
-    copy.list('n3', own);
-    await copy.startAll();
-    await copy.untilVoters();
-    expect((await copy.must('status', ...endpoints)).stdout).toContain(own);
-    const both = await copy.run('status', '--endpoints', [original.endpoints[0], copy.listed.get('n2')].join());
-    expect([both.code, both.stderr]).toEqual([10, expect.stringContaining('two copies of one cluster')]);
-  });
+      await copy.stop('n1', 'n2');
+      copy.list('n3', own);
+      await copy.startAll();
+      await copy.untilVoters();
+      expect((await copy.must('status', ...endpoints)).stdout).toContain(own);
+      const both = await copy.run('status', '--endpoints', [original.endpoints[0], copy.listed.get('n2')].join());
+      expect([both.code, both.stderr]).toEqual([10, expect.stringContaining('two copies of one cluster')]);
+    },
+  );
 
   test('of two members never dials the third, and adds no node that would', async () => {
     const original = await OperatedCluster.begin();
@@ -177,20 +181,25 @@ test('a cluster of 0.2.0 whose file was edited before a move starts as before', 
 });
 
 describe('old members', () => {
-  test.each([false, true])('refuse to start beside a restore unless told to, with TLS: %s', async (isSecure) => {
-    const cluster = await OperatedCluster.begin({ isSecure });
-    await cluster.restore(['n1']);
-    expect((await cluster.launch('n2').result).code).toBe(17);
-    await cluster.stop('n1');
-    expect((await cluster.launch('n2').result).code).toBe(17);
-    await cluster.start('n1');
-    await cluster.startAll(['n2', 'n3'], '--ignore-restored-cluster');
-    await cluster.untilLogs('n1', 'otherClusterFound');
-    const status = await retryWhileUnresponsive(() => cluster.run('status', '--endpoints', cluster.endpoints[0] ?? ''));
-    expect([status.code, status.stderr]).toEqual([10, expect.stringContaining('two cluster ids')]);
-    const doctor = await retryWhileUnresponsive(() => cluster.run('doctor', '--no-probe'));
-    expect([doctor.code, doctor.stdout]).toEqual([15, expect.stringMatching(/critical: members.*two cluster ids/)]);
-  });
+  test.each(variants(true, false))(
+    'refuse to start beside a restore unless told to, with TLS: %s',
+    async (isSecure) => {
+      const cluster = await OperatedCluster.begin({ isSecure });
+      await cluster.restore(['n1']);
+      expect((await cluster.launch('n2').result).code).toBe(17);
+      await cluster.stop('n1');
+      expect((await cluster.launch('n2').result).code).toBe(17);
+      await cluster.start('n1');
+      await cluster.startAll(['n2', 'n3'], '--ignore-restored-cluster');
+      await cluster.untilLogs('n1', 'otherClusterFound');
+      const status = await retryWhileUnresponsive(() =>
+        cluster.run('status', '--endpoints', cluster.endpoints[0] ?? ''),
+      );
+      expect([status.code, status.stderr]).toEqual([10, expect.stringContaining('two cluster ids')]);
+      const doctor = await retryWhileUnresponsive(() => cluster.run('doctor', '--no-probe'));
+      expect([doctor.code, doctor.stdout]).toEqual([15, expect.stringMatching(/critical: members.*two cluster ids/)]);
+    },
+  );
 
   test('that serve go on serving, and a restore elsewhere is reported only to a client of both', async () => {
     const cluster = await OperatedCluster.begin();

@@ -3,6 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { variants } from '../iterations.js';
 import { freePorts } from '../ports.js';
 import { root } from './doc-examples.js';
 import {
@@ -87,7 +88,7 @@ test('on Windows, chaos rejects a run that would inject nothing', async () => {
   expect(code).toBe(2);
 });
 
-test.each(['win32', 'darwin'])('on %s, chaos injects what it can', async (platform) => {
+test.each(variants('win32', 'darwin'))('on %s, chaos injects what it can', async (platform) => {
   const out = join(directory, 'out');
   const flags = ['--seconds', '8', '--seed', '3', '--clients', '1', '--faults', 'pause,restart', '--out', out];
   const { code, stdout, stderr } = await runCommand(['chaos', ...flags], {

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseHistory } from '../../src/sim/history/file.js';
+import { variants } from '../iterations.js';
 import { AbortWait, until } from '../waiting.js';
 import {
   agreedStatus,
@@ -19,28 +20,31 @@ import { endless, type FaultLine, linesOf, expectInterrupted } from './chaos-out
 afterEach(cleanUpAll);
 
 describe('kvorum chaos', () => {
-  test.each(['loss', 'rescue'])('the first cluster ends with %s, and the recovered data is verified', async (last) => {
-    const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
-    // On a busy machine, a run can end before any key was read under a live lease.
-    const verdictPath = await until(async () => {
-      const out = join(temporaryDirectory(), 'out');
-      const result = await runCommand(['chaos', ...flags, '--out', out]);
-      if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
-      return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
-    }, 'a run that checks leases');
-    const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
-      checks: { name: string; result: string; words: string }[];
-    };
-    const restored = checks.find(({ name }) => name === 'restored');
-    expect(restored?.result, restored?.words).toBe('holds');
-    expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
-    expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
-    const mirrored = checks.find(({ name }) => name === 'mirrored');
-    expect([mirrored?.result, mirrored?.words]).toEqual([
-      'holds',
-      expect.stringContaining('had to copy all keys again'),
-    ]);
-  });
+  test.each(variants('rescue', 'loss'))(
+    'the first cluster ends with %s, and the recovered data is verified',
+    async (last) => {
+      const flags = ['--seconds', '14', '--seed', '3', '--faults', `kill,${last}`, '--mirror', '--json'];
+      // On a busy machine, a run can end before any key was read under a live lease.
+      const verdictPath = await until(async () => {
+        const out = join(temporaryDirectory(), 'out');
+        const result = await runCommand(['chaos', ...flags, '--out', out]);
+        if (result.code !== 0) throw new AbortWait(`${result.stdout}\n${result.stderr}`);
+        return !result.stdout.includes('no keys were read under a live lease') && join(out, 'verdict.json');
+      }, 'a run that checks leases');
+      const { checks } = JSON.parse(readFileSync(verdictPath, 'utf8')) as {
+        checks: { name: string; result: string; words: string }[];
+      };
+      const restored = checks.find(({ name }) => name === 'restored');
+      expect(restored?.result, restored?.words).toBe('holds');
+      expect(restored?.words).toMatch(/each of [\d,]+ acknowledged writes? up to its revision/);
+      expect(checks.find(({ name }) => name === 'leases')?.words).toMatch(/no key outlived its lease$/);
+      const mirrored = checks.find(({ name }) => name === 'mirrored');
+      expect([mirrored?.result, mirrored?.words]).toEqual([
+        'holds',
+        expect.stringContaining('had to copy all keys again'),
+      ]);
+    },
+  );
 
   test('replaces the CA and every certificate under load, and no request fails', async () => {
     const out = join(temporaryDirectory(), 'out');
