@@ -4,6 +4,7 @@
 
 import { assertDefined } from '../base/assert.js';
 import { KvorumError } from '../base/errors.js';
+import { mayWrite } from '../kv/commands.js';
 import type { ClientOperation, Guard, LeaseId, PutOperation, Revision, TransactionOperation } from '../kv/commands.js';
 import type { CountResponse, TransactionResponse, WriteResponse } from '../wire/clients/responses.js';
 import { checkBumpedRevision } from '../wire/commands/operations.js';
@@ -96,13 +97,7 @@ import type {
   TransactResult,
   WriteStep,
 } from './transactions/types.js';
-import {
-  parseBatch,
-  buildGetMany,
-  buildOutcome,
-  toTransactionOperation,
-  hasWrites,
-} from './transactions/operations.js';
+import { parseBatch, buildGetMany, buildOutcome, toTransactionOperation } from './transactions/operations.js';
 import { isTraced, traceRequest } from './tracing.js';
 import { UpdateRunner } from './update.js';
 import { parseWatchQuery } from './watch/arguments.js';
@@ -288,7 +283,7 @@ export class KvorumClient implements Kvorum {
     const given = check.checkOptions(options, 'txn');
     const operation = toTransactionOperation(transaction);
     const response =
-      hasWrites(operation) || given.guard !== undefined
+      mayWrite(operation) || given.guard !== undefined
         ? await this.#commit(operation, given)
         : await this.#callOrThrow<'readTransaction'>(
             { kind: 'readTransaction', operation, ...readFieldsAtRevision(0) },

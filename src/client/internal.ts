@@ -47,5 +47,5 @@ export { findConflicting, modesConflict, permitCount, type ContenderMode } from 
 export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
-export { parseRangeStep, toTransactionOperation } from './transactions/operations.js';
+export { parseRangeStep, toTransactionOperation, type StepKind } from './transactions/operations.js';
 export { WaitScope } from './wait-scope.js';

@@ -233,6 +233,32 @@ export interface TransactionOperation {
   readonly failure: readonly TransactionStep[];
 }
 
+/** What each step itself does to keys. */
+const stepEffects: Readonly<Record<TransactionStep['kind'], 'stores' | 'deletes' | 'none'>> = {
+  put: 'stores',
+  mutate: 'stores',
+  putStamped: 'stores',
+  delete: 'deletes',
+  deleteRange: 'deletes',
+  get: 'none',
+  range: 'none',
+  readable: 'none',
+  transaction: 'none',
+};
+
+/**
+ * Whether the step stores a value. Such a step grows the store, and its response contains only what it wrote.
+ */
+export function writesValue({ kind }: TransactionStep): boolean {
+  return stepEffects[kind] === 'stores';
+}
+
+/** Whether the step, or any step nested in it, may change a key. */
+export function mayWrite(step: TransactionStep): boolean {
+  if (step.kind !== 'transaction') return stepEffects[step.kind] !== 'none';
+  return step.success.some(mayWrite) || step.failure.some(mayWrite);
+}
+
 /** Closes the session that sends it and discards the session's cached results. */
 export interface CloseSessionOperation {
   readonly kind: 'closeSession';

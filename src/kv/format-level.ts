@@ -10,7 +10,7 @@ import {
   type ClientCommand,
   type ClientOperation,
   type Command,
-  type TransactionOperation,
+  type MutateStep,
   type TransactionStep,
 } from './commands.js';
 
@@ -98,6 +98,28 @@ export const commandLevels: CommandLevels = {
   expireLeases: 3,
 };
 
+/** The kind of a transaction step or, for a `mutate` step, its mutation. */
+export type StepName = Exclude<TransactionStep['kind'], 'mutate'> | MutateStep['how'];
+
+/**
+ * The row of `commandLevels` that holds the format level of each step and mutation. A new one needs a new
+ * `CommandFeature` at a new level, because older members cannot decode it.
+ */
+export const stepLevels: Readonly<Record<StepName, 'transaction' | CommandFeature>> = {
+  put: 'transaction',
+  delete: 'transaction',
+  deleteRange: 'transaction',
+  get: 'transaction',
+  range: 'transaction',
+  putStamped: 'transaction',
+  transaction: 'transaction',
+  increment: 'transaction',
+  min: 'transaction',
+  max: 'transaction',
+  append: 'transaction',
+  readable: 'etcdOption',
+};
+
 /** The format levels that a process supports. Mixed-version tests substitute their own values. */
 export interface FormatSupport {
   /** The highest supported format level. The process does not touch state that has a higher level. */
@@ -115,11 +137,29 @@ export function findNewestFeature(
   { operation, guard }: Pick<ClientCommand, 'operation' | 'guard'>,
   levels: CommandLevels = commandLevels,
 ): LevelGatedKind {
-  let newest: LevelGatedKind = operation.kind;
-  if (putsWithLease(operation) && levels.putWithLease > levels[newest]) newest = 'putWithLease';
-  if (guard !== undefined && levels.guard > levels[newest]) newest = 'guard';
-  if (usesEtcdOption(operation) && levels.etcdOption > levels[newest]) newest = 'etcdOption';
-  if (extendsLogins(operation) && levels.slidingLogin > levels[newest]) newest = 'slidingLogin';
+  const newest = addFeatures(operation.kind, operation, levels);
+  return guard === undefined ? newest : newerOf(newest, 'guard', levels);
+}
+
+function newerOf(first: LevelGatedKind, second: LevelGatedKind, levels: CommandLevels): LevelGatedKind {
+  return levels[second] > levels[first] ? second : first;
+}
+
+/** The newest of `known` and the features that the part and its steps use. */
+function addFeatures(
+  known: LevelGatedKind,
+  part: ClientOperation | TransactionStep,
+  levels: CommandLevels,
+): LevelGatedKind {
+  const option = findNewestOption(part);
+  let newest = option === undefined ? known : newerOf(known, option, levels);
+  if (part.kind !== 'transaction') return newest;
+  for (const steps of [part.success, part.failure]) {
+    for (const step of steps) {
+      const feature = stepLevels[step.kind === 'mutate' ? step.how : step.kind];
+      newest = addFeatures(newerOf(newest, feature, levels), step, levels);
+    }
+  }
   return newest;
 }
 
@@ -127,36 +167,35 @@ export function extendsLogins(operation: ClientOperation): boolean {
   return operation.kind === 'changeAccess' && operation.changes.some(({ kind }) => kind === 'extendLogin');
 }
 
-function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
+/** The newest feature among the part's own fields, or `undefined` if all are as old as the part. */
+function findNewestOption(part: ClientOperation | TransactionStep): CommandFeature | undefined {
   switch (part.kind) {
     case 'put':
-      return part.keepValue === true || part.keepLease === true || isLargeValue(part.value);
+      if (part.keepValue === true || part.keepLease === true || isLargeValue(part.value)) return 'etcdOption';
+      return part.leaseId === undefined ? undefined : 'putWithLease';
+    case 'putStamped':
+      return part.leaseId === undefined ? undefined : 'putWithLease';
     case 'deleteRange':
-      return part.bulk === true;
+      return part.bulk === true ? 'etcdOption' : undefined;
     case 'compact':
-      return part.keepsChanges === true;
+      return part.keepsChanges === true ? 'etcdOption' : undefined;
     case 'grantLease':
-      return part.shared === true;
-    case 'readable':
-      return true;
+      return part.shared === true ? 'etcdOption' : undefined;
     case 'transaction':
-      return (
-        part.compare.some((compare) => compare.kind === 'value' && isLargeValue(compare.value)) ||
-        part.success.some(usesEtcdOption) ||
-        part.failure.some(usesEtcdOption)
-      );
-    case 'beginRevisions':
+      return part.compare.some((one) => one.kind === 'value' && isLargeValue(one.value)) ? 'etcdOption' : undefined;
     case 'changeAccess':
+      return extendsLogins(part) ? 'slidingLogin' : undefined;
+    case 'beginRevisions':
     case 'closeSession':
     case 'delete':
     case 'get':
     case 'keepLeases':
     case 'mutate':
-    case 'putStamped':
     case 'raiseRevision':
     case 'range':
+    case 'readable':
     case 'revokeLease':
-      return false;
+      return undefined;
     default:
       return assertNever(part);
   }
@@ -168,24 +207,6 @@ function usesEtcdOption(part: ClientOperation | TransactionStep): boolean {
  */
 export function isLargeValue(value: Uint8Array): boolean {
   return value.length > kvLimits.valueBytesMax;
-}
-
-function putsWithLease(operation: ClientOperation): boolean {
-  if (operation.kind === 'transaction') return hasLeasedPuts(operation);
-  return operation.kind === 'put' && operation.leaseId !== undefined;
-}
-
-function hasLeasedPuts({ success, failure }: TransactionOperation): boolean {
-  for (const steps of [success, failure]) {
-    for (const step of steps) {
-      if (step.kind === 'transaction') {
-        if (hasLeasedPuts(step)) return true;
-      } else if ('leaseId' in step && step.leaseId !== undefined) {
-        return true;
-      }
-    }
-  }
-  return false;
 }
 
 /**

@@ -16,7 +16,7 @@ import {
 import { entryDataBytes } from './data-size.js';
 import { conditionHolds } from './operations/keys/condition.js';
 import { numberCompareHolds } from './operations/transactions/compare.js';
-import { integerBytesMax, applyMutation } from './operations/transactions/mutations.js';
+import { integerBytesMax, applyMutation, mutationType } from './operations/transactions/mutations.js';
 import { isSpan, type LeafStep } from './operations/transactions/walk.js';
 import type { LatestKeyMeta } from './records/schema.js';
 
@@ -70,7 +70,7 @@ function stepGrowthBytesMax(step: TransactionStep): number {
     case 'putStamped':
       return entryDataBytes(step.prefix, step.value.length) + kvLimits.stampBytes;
     case 'mutate':
-      return entryDataBytes(step.key, step.how === 'append' ? step.operand.length : integerBytesMax);
+      return entryDataBytes(step.key, mutationType(step) === 'bytes' ? step.operand.length : integerBytesMax);
     case 'transaction':
       return Math.max(sumStepGrowth(step.success, stepGrowthBytesMax), sumStepGrowth(step.failure, stepGrowthBytesMax));
     case 'delete':
@@ -167,7 +167,7 @@ class GrowthEstimator {
     this.writtenKeys.add(step.key);
     this.areAllWritesLeased = false;
     if (head === undefined) return stepGrowthBytesMax(step);
-    if (step.how === 'append') return step.operand.length;
+    if (mutationType(step) === 'bytes') return step.operand.length;
     // A longer value is no integer, so the transaction has no effect.
     if (head.valueBytes > integerBytesMax) return 0;
     const after = applyMutation(step, this.source.get(step.key)?.value);

@@ -20,7 +20,7 @@ export const etcdStateMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'wire/commands/entry-check.ts',
-        find: 'if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);',
+        find: 'for (const feature of found.laterFeatures) level = Math.max(level, commandLevels[feature]);',
         replace: '',
       },
     ],

@@ -14,6 +14,7 @@ import {
   type Pair,
   type Scalar,
 } from 'yaml';
+import { stepKindNames } from '../../client/transactions/operations.js';
 
 /** Throws an error for the given offset in the file. */
 export type RejectFunction = (offset: number, message: string) => never;
@@ -23,14 +24,7 @@ export type ReportFunction = (offset: number, message: string) => void;
 
 /** Fields that hold a key or a part of one. */
 const keyFields = new Set([
-  'put',
-  'get',
-  'delete',
-  'increment',
-  'min',
-  'max',
-  'append',
-  'putStamped',
+  ...stepKindNames.filter((kind) => kind !== 'range' && kind !== 'transaction'),
   'key',
   'prefix',
   'start',

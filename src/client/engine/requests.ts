@@ -215,7 +215,7 @@ const traitsByRequestKind = {
     ...readTraits,
     responseKind: 'transacted',
     sizeBytes: ({ operation }) => transactionBytes(operation),
-    requiredFormatLevel: () => commandLevels.transaction,
+    requiredFormatLevel: (request) => commandLevels[findNewestFeature(request)],
     buildFrame: ({ consistency, revision, minRevision, operation }, requestId, timeoutMs) => ({
       kind: 'readTransaction',
       requestId,

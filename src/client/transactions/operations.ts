@@ -6,6 +6,7 @@ import { toBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
   kvLimits,
+  mayWrite,
   type Compare,
   type CompareNumber,
   type KeySpan,
@@ -14,6 +15,7 @@ import {
   type TransactionOperation,
   type TransactionStep as Operation,
 } from '../../kv/commands.js';
+import type { StepName } from '../../kv/format-level.js';
 import type { TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { findDepthLimitError } from '../engine/transaction-limits.js';
@@ -81,6 +83,9 @@ const stepFieldNames = fieldNames<AnyStep>({
   range: true,
   transaction: true,
 });
+/** The steps that callers write. A `delete` also takes a range, and only the etcd API sends `readable`. */
+export type StepKind = Exclude<StepName, 'deleteRange' | 'readable'>;
+
 /** For each step kind, the other fields that it allows. */
 const fieldsByStepKind = {
   put: ['value', 'previous', 'lease', 'ttlMs'],
@@ -93,9 +98,8 @@ const fieldsByStepKind = {
   get: [],
   range: [],
   transaction: [],
-} as const satisfies Partial<Record<keyof AnyStep, readonly (keyof AnyStep)[]>>;
-type StepKind = keyof typeof fieldsByStepKind;
-const stepKindNames = Object.keys(fieldsByStepKind) as StepKind[];
+} as const satisfies Record<StepKind, readonly (keyof AnyStep)[]>;
+export const stepKindNames = Object.keys(fieldsByStepKind) as StepKind[];
 
 /**
  * The get steps that the client inserted to implement `previous`. Callers see the result of such a get as
@@ -136,8 +140,7 @@ export function parseBatch(given: unknown): TransactionOperation {
   const success = parseSteps(given, 'steps', 'the batch', 1);
   if (success.length === 0) throw check.invalidArgumentError('the batch must have a step');
   for (const step of success) {
-    const isWrite = step.kind !== 'get' && step.kind !== 'range' && step.kind !== 'transaction';
-    if (!isWrite)
+    if (step.kind === 'transaction' || !mayWrite(step))
       throw check.invalidArgumentError('a batch accepts only write steps; use txn for reads and nested transactions');
   }
   return { kind: 'transaction', compare: [], success, failure: [] };
@@ -213,15 +216,6 @@ function throwMissingResults({ results, revision, path }: TransactionResponse): 
     outcome: 'applied',
     details: { operation: 'txn', revision, succeeded },
   });
-}
-
-/** Whether any branch writes; otherwise the transaction is a read. */
-export function hasWrites({ success, failure }: TransactionOperation): boolean {
-  return success.some(isWriteStep) || failure.some(isWriteStep);
-}
-
-function isWriteStep(step: Operation): boolean {
-  return step.kind === 'transaction' ? hasWrites(step) : step.kind !== 'get' && step.kind !== 'range';
 }
 
 function parseSteps(given: unknown, branch: string, name: string, depth: number): Operation[] {

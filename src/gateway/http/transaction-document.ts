@@ -4,6 +4,7 @@
 
 import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
+import type { StepKind } from '../../client/internal.js';
 import { allowFloatNotation, describeIssue, NumberLiteral } from './json-body.js';
 import { integerSchema, leaseIdSchema, ttlMsSchema } from './parameters.js';
 import type { Json } from './reply.js';
@@ -136,7 +137,7 @@ const stepSchema: z.ZodType = openApiComponent(
         append: 'Appends the field `value` to this key.',
         putStamped: 'Writes the field `value` to a new sequential key with this prefix.',
         value: 'The value to write. For min and max: a decimal integer.',
-      }),
+      } satisfies Record<Exclude<StepKind, 'delete' | 'range' | 'transaction'> | 'value', string>),
       delete: z.union([textSchema, spanSchema], 'must be a key, or a range such as { "prefix": "a/" }').optional(),
       deleteBase64: base64Schema.optional(),
       range: rangeStepSchema.optional(),

@@ -7,6 +7,7 @@ import { assertNever } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import {
+  writesValue,
   kvLimits,
   type Compare,
   type CachedResult,
@@ -19,7 +20,7 @@ import {
 import { numberCompareHolds, valueCompareHolds } from '../operations/transactions/compare.js';
 import { TransactionKeyCounter } from '../operations/transactions/key-count.js';
 import { sequentialKey } from '../operations/transactions/sequential-keys.js';
-import { isSpan, isInSpan, executedSteps, writesValue, type LeafStep } from '../operations/transactions/walk.js';
+import { isSpan, isInSpan, executedSteps, type LeafStep } from '../operations/transactions/walk.js';
 import type { SlowRead } from '../point-reader.js';
 import type { RangePage, RangeQuery } from './pages.js';
 import type { HeavyRead } from './reads.js';

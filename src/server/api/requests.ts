@@ -23,6 +23,7 @@ import {
 import { findNewestFeature } from '../../kv/format-level.js';
 import type { HeavyRead } from '../../kv/state-machine.js';
 import { findSingleKey } from '../../kv/operations/index.js';
+import { mutationType } from '../../kv/operations/transactions/mutations.js';
 import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
@@ -484,7 +485,7 @@ function invalidStepMessage(operation: ClientOperation, { count, path = '' }: Co
   if (step?.kind === 'mutate') {
     const name = JSON.stringify(step.key.slice(0, 100));
     const rule =
-      step.how === 'append'
+      mutationType(step) === 'bytes'
         ? `its value would exceed ${kvLimits.valueBytesMax} bytes`
         : 'its value and the result must be integers of up to 18 digits';
     return `cannot apply ${step.how} to the key ${name}: ${rule}; nothing was changed`;

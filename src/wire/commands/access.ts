@@ -8,7 +8,7 @@ import { AccessReader, AccessWriter } from '../../kv/access/encoding.js';
 import { accessLimits, type AccessChange } from '../../kv/access/model.js';
 import type { ChangeAccessOperation, LoginCommand } from '../../kv/commands.js';
 import { extendsLogins } from '../../kv/format-level.js';
-import { throwMalformed, type OperationCodec } from './layout.js';
+import { addFeature, throwMalformed, type OperationCodec } from './layout.js';
 
 const hasIfVersionFlag = 1;
 
@@ -20,7 +20,7 @@ export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   check: (bytes, at, end, flags, found) => {
     if (flags > hasIfVersionFlag) throwMalformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
-    found.usesSlidingLogin = extendsLogins(readChangeAccess(from, flags));
+    if (extendsLogins(readChangeAccess(from, flags))) addFeature(found, 'slidingLogin');
     return from.offset;
   },
   read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),

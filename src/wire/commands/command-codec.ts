@@ -23,6 +23,7 @@ import type { CommandFeature, LevelGatedKind } from '../../kv/format-level.js';
 import { commandBytesMax } from '../limits.js';
 import { encodeLogin, readLogin } from './access.js';
 import {
+  addFeature,
   kindsByNumber,
   checkAvailable,
   checkUint,
@@ -118,7 +119,7 @@ const leaderCodecs: {
     write: (into, command) => void writeByteString(into, 1, encodeLogin(command)),
     check: (bytes, at, end, found) => {
       const from = new AccessReader(bytes, at, end);
-      found.usesSlidingLogin = readLogin(from).token.isSliding === true;
+      if (readLogin(from).token.isSliding === true) addFeature(found, 'slidingLogin');
       if (from.offset !== end) throwMalformed(`the login has ${end - from.offset} unexpected trailing bytes`);
     },
     read: (bytes, at) => readLogin(new AccessReader(bytes, at, bytes.length)),

@@ -52,9 +52,9 @@ function checkCommandLevel(
   const kind = checkCommandAt(payload, start, end, found);
   const { commandLevels } = software;
   let level = commandLevels[kind];
-  if (found.putsWithLease) level = Math.max(level, commandLevels.putWithLease);
-  if (found.usesEtcdOption) level = Math.max(level, commandLevels.etcdOption);
-  if (found.usesSlidingLogin) level = Math.max(level, commandLevels.slidingLogin);
+  if (found.laterFeatures !== undefined) {
+    for (const feature of found.laterFeatures) level = Math.max(level, commandLevels[feature]);
+  }
   if (found.isGuarded) level = Math.max(level, commandLevels.guard);
   if (found.usesSessionSlot) level = Math.max(level, commandLevels.sessionSlot);
   checkSupportedLevel(level, software, 'a command in the entry has');

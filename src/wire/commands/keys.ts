@@ -12,6 +12,7 @@ import {
 } from '../../kv/commands.js';
 import { fieldLimits } from '../limits.js';
 import {
+  addFeature,
   checkAvailable,
   checkUint,
   throwMalformed,
@@ -112,7 +113,7 @@ export const keyCodecs: {
     },
     check: (bytes, at, end, flags, found) => {
       if (flags > (endKeyFlag | bulkDeleteFlag)) throwMalformed(`a deleteRange has invalid flags ${flags}`);
-      if ((flags & bulkDeleteFlag) !== 0) found.usesEtcdOption = true;
+      if ((flags & bulkDeleteFlag) !== 0) addFeature(found, 'etcdOption');
       checkAvailable(at, 4, end);
       const startBytes = bytes.readUInt16LE(at);
       const endBytes = bytes.readUInt16LE(at + 2);
@@ -157,14 +158,14 @@ function checkKeepFlags(flags: number, valueBytes: number, found: CommandFeature
   if ((flags & keepValueFlag) !== 0 && valueBytes > 0) throwMalformed('a put keeps the value and also has one');
   if ((flags & keepLeaseFlag) !== 0 && (flags & leaseFlag) !== 0)
     throwMalformed('a put keeps the lease and also has one');
-  found.usesEtcdOption = true;
+  addFeature(found, 'etcdOption');
 }
 
 /** Validates the length of a value that may be large. */
 export function checkValue(what: string, bytes: number, found: CommandFeatures): void {
   if (bytes <= kvLimits.valueBytesMax) return;
   checkLength(what, bytes, kvLimits.largeValueBytesMax);
-  found.usesEtcdOption = true;
+  addFeature(found, 'etcdOption');
 }
 
 function conditionBytes(condition: Condition | undefined): number {
@@ -180,7 +181,7 @@ export function checkLease(bytes: Buffer, at: number, end: number, flags: number
   if ((flags & leaseFlag) === 0) return at;
   checkAvailable(at, uintBytes, end);
   checkUint(bytes, at, 'leaseId', 1);
-  found.putsWithLease = true;
+  addFeature(found, 'putWithLease');
   return at + uintBytes;
 }
 

@@ -17,6 +17,7 @@ import { assert } from '../../base/assert.js';
 import { matchesByteStringAt, joinUint32s, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
+import type { CommandFeature } from '../../kv/format-level.js';
 
 /** Counts and features collected while a command is validated. */
 export interface CommandFeatures {
@@ -24,14 +25,10 @@ export interface CommandFeatures {
   operationCount: number;
   transactionCount: number;
   rangeCount: number;
-  /** The command attaches a key to a lease. */
-  putsWithLease: boolean;
-  /** The command uses a flag or step that was added for the etcd API, or a value above the native limit. */
-  usesEtcdOption: boolean;
   isGuarded: boolean;
   usesSessionSlot: boolean;
-  /** The command creates or extends a sliding login. */
-  usesSlidingLogin: boolean;
+  /** The options and steps that are newer than their command. Most commands have none, and allocate no list. */
+  laterFeatures: CommandFeature[] | undefined;
 }
 
 export function newCommandFeatures(): CommandFeatures {
@@ -39,12 +36,15 @@ export function newCommandFeatures(): CommandFeatures {
     operationCount: 0,
     transactionCount: 0,
     rangeCount: 0,
-    putsWithLease: false,
-    usesEtcdOption: false,
     isGuarded: false,
     usesSessionSlot: false,
-    usesSlidingLogin: false,
+    laterFeatures: undefined,
   };
+}
+
+export function addFeature(found: CommandFeatures, feature: CommandFeature): void {
+  if (found.laterFeatures === undefined) found.laterFeatures = [feature];
+  else if (!found.laterFeatures.includes(feature)) found.laterFeatures.push(feature);
 }
 
 /** The codec for one operation's fields. Its number and flags precede `at`. */

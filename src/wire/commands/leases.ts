@@ -12,6 +12,7 @@ import {
   type RevokeLeaseOperation,
 } from '../../kv/commands.js';
 import {
+  addFeature,
   checkAvailable,
   checkUint,
   throwMalformed,
@@ -38,7 +39,7 @@ export const leaseCodecs: {
     },
     check: (bytes, at, end, flags, found) => {
       if (flags > sharedLeaseFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
-      if (flags === sharedLeaseFlag) found.usesEtcdOption = true;
+      if (flags === sharedLeaseFlag) addFeature(found, 'etcdOption');
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');

@@ -8,6 +8,7 @@ import { changeAccessCodec } from './access.js';
 import { keyCodecs } from './keys.js';
 import { leaseCodecs } from './leases.js';
 import {
+  addFeature,
   checkAvailable,
   checkUint,
   throwMalformed,
@@ -40,7 +41,7 @@ export const operationCodecs: { readonly [K in ClientOperation['kind']]: Operati
     write: (into, at, { revision }) => writeUint(into, at, revision),
     check: (bytes, at, end, flags, found) => {
       if (flags > 1) throwMalformed(`a compact has invalid flags ${flags}`);
-      if (flags === 1) found.usesEtcdOption = true;
+      if (flags === 1) addFeature(found, 'etcdOption');
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
       return at + uintBytes;

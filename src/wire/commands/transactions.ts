@@ -22,6 +22,7 @@ import {
   type TransactionOperation,
   type TransactionStep,
 } from '../../kv/commands.js';
+import { stepLevels } from '../../kv/format-level.js';
 import { fieldLimits } from '../limits.js';
 import {
   checkKey,
@@ -35,6 +36,7 @@ import {
   leaseBytes,
 } from './keys.js';
 import {
+  addFeature,
   kindsByNumber,
   checkAvailable,
   checkUint,
@@ -143,12 +145,12 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     sizeBytes: ({ key, operand }) => keyValueBytes(key, operand),
     write: (into, at, { key, operand }) => writeKeyValue(into, at, key, operand),
     check: (bytes, at, end, flags) => {
-      if (mutationsByNumber[flags] === undefined) throwMalformed(`a mutate has invalid flags ${flags}`);
+      readMutation(flags);
       return checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
     },
     read: (bytes, at, flags) => {
       const [key, operand] = readKeyValue(bytes, at);
-      return { kind: 'mutate', key, how: mutationsByNumber[flags] as MutateStep['how'], operand };
+      return { kind: 'mutate', key, how: readMutation(flags), operand };
     },
   },
   putStamped: {
@@ -180,11 +182,10 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
     flags: () => 0,
     sizeBytes: () => uintBytes,
     write: (into, at, { revision }) => writeUint(into, at, revision),
-    check: (bytes, at, end, flags, found) => {
+    check: (bytes, at, end, flags) => {
       if (flags !== 0) throwMalformed(`a readable has invalid flags ${flags}`);
       checkAvailable(at, uintBytes, end);
       checkUint(bytes, at, 'revision', 1);
-      found.usesEtcdOption = true;
       return at + uintBytes;
     },
     read: (bytes, at) => ({ kind: 'readable', revision: readUint(bytes, at) }),
@@ -218,6 +219,11 @@ export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
   const end = transactionCodec.check(buffer, 0, buffer.length, 0, newCommandFeatures());
   if (end !== buffer.length) throwMalformed(`the transaction has ${buffer.length - end} unexpected trailing bytes`);
   return readTransaction(buffer, 0).transaction;
+}
+
+/** Throws `PROTOCOL` if the flags name no mutation. */
+function readMutation(flags: number): MutateStep['how'] {
+  return mutationsByNumber[flags] ?? throwMalformed(`a mutate has invalid flags ${flags}`);
 }
 
 function getStepCodec(kind: TransactionStep['kind']): StepCodec<TransactionStep> {
@@ -283,6 +289,8 @@ function checkTransaction(
     if (kind === undefined) throwMalformed(`unknown transaction step code ${bytes[next]}`);
     const stepFlags = bytes[next + 1] as number;
     next = getStepCodec(kind).check(bytes, next + headerBytes, end, stepFlags, found, depth + 1);
+    const feature = stepLevels[kind === 'mutate' ? readMutation(stepFlags) : kind];
+    if (feature !== 'transaction') addFeature(found, feature);
   }
   return next;
 }

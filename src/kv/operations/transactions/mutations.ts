@@ -10,6 +10,23 @@ const integerPattern = /^(0|-?[1-9]\d{0,17})$/;
 export const integerBytesMax = 19;
 const integerLimit = 10n ** 18n;
 
+/**
+ * What the mutation does to a value's size: a `bytes` mutation adds its operand, and an `integer` one leaves at most
+ * `integerBytesMax` bytes.
+ */
+export function mutationType({ how }: MutateStep): 'bytes' | 'integer' {
+  switch (how) {
+    case 'append':
+      return 'bytes';
+    case 'increment':
+    case 'min':
+    case 'max':
+      return 'integer';
+    default:
+      return assertNever(how);
+  }
+}
+
 /** Parses an integer. Returns `undefined` if the bytes are not a valid one. */
 export function parseInteger(bytes: Uint8Array): bigint | undefined {
   if (bytes.length > integerBytesMax) return undefined;

@@ -2,14 +2,14 @@
 // planned before its first write. A large transaction writes over several ticks, invisibly to readers.
 
 import { assert } from '../../../base/assert.js';
-import type { TransactionOperation } from '../../commands.js';
+import { writesValue, type TransactionOperation } from '../../commands.js';
 import { latestMetaIfLive } from '../keys/condition.js';
 import { bulkLimitsForLevel } from '../keys/range-prefetch.js';
 import { createAttachCheck } from '../lease-access.js';
 import type { OperationRule } from '../rule.js';
 import { TransactionKeyCounter } from './key-count.js';
 import { TransactionPlan, writesPerTickMax } from './plan.js';
-import { allSteps, visitTransaction, visitValueReads, writesValue } from './walk.js';
+import { allSteps, visitTransaction, visitValueReads } from './walk.js';
 
 export const transaction: OperationRule<TransactionOperation> = {
   growsStore: (operation) => {

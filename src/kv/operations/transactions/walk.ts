@@ -9,13 +9,6 @@ import { prefixSpan } from './sequential-keys.js';
 /** A step that is not a nested transaction. */
 export type LeafStep = Exclude<TransactionStep, TransactionOperation>;
 
-/**
- * Whether the step stores a value. Such a step grows the store, and its response contains only what it wrote.
- */
-export function writesValue({ kind }: TransactionStep): boolean {
-  return kind === 'put' || kind === 'mutate' || kind === 'putStamped';
-}
-
 export function isSpan(of: ByteString | KeySpan): of is KeySpan {
   return typeof of !== 'string';
 }
@@ -65,8 +58,26 @@ export function visitValueReads(
 ): void {
   for (const { kind, of } of compare) if (kind === 'value' && !isSpan(of)) visit(of);
   for (const step of [...success, ...failure]) {
-    if (step.kind === 'transaction') visitValueReads(step, visit);
-    else if (step.kind === 'mutate' || (step.kind === 'put' && step.keepValue === true)) visit(step.key);
+    switch (step.kind) {
+      case 'transaction':
+        visitValueReads(step, visit);
+        break;
+      case 'mutate':
+        visit(step.key);
+        break;
+      case 'put':
+        if (step.keepValue === true) visit(step.key);
+        break;
+      case 'putStamped':
+      case 'delete':
+      case 'deleteRange':
+      case 'get':
+      case 'range':
+      case 'readable':
+        break;
+      default:
+        assertNever(step);
+    }
   }
 }
 
