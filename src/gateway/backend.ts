@@ -7,10 +7,11 @@ import type { KvorumError } from '../base/errors.js';
 import type { KvorumClient, Transaction, TransactionResult } from '../client/index.js';
 import type { EngineRequest, EngineResponses } from '../client/internal.js';
 import type { UserPermissions } from '../kv/access/permissions.js';
-import type { Revision } from '../kv/commands.js';
+import type { LeaseId, Revision } from '../kv/commands.js';
 import type { Requester } from '../server/access/authorizer.js';
 import type { Rights } from '../server/access/rights.js';
 import type { Principal as NodePrincipal } from '../server/api/caller.js';
+import type { ScanLimits } from '../server/api/scans.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import type { ReadFrame } from '../wire/clients/requests.js';
 import type { Member } from '../wire/clients/responses.js';
@@ -58,7 +59,7 @@ type QueryKind = ReadFrame['kind'] | 'members';
 /** A read. Those that return a list return one page of at most `limit` items and about 1 MiB. */
 export type Query = {
   [Kind in QueryKind]: Omit<Extract<EngineRequest, { kind: Kind }>, keyof ReadConsistencyOptions | 'readFrom'> &
-    ReadConsistencyOptions;
+    ReadConsistencyOptions & { readonly scanLimits?: ScanLimits | undefined };
 }[QueryKind];
 
 /** The result of a command or query. A failed condition is a result, with the code `CONFLICT`. */
@@ -258,6 +259,9 @@ export interface Backend {
 
   /** The approximate wall-clock time of a revision that this node has applied; `undefined` if it is not known. */
   writtenAtMs(revision: Revision): number | undefined;
+
+  /** The TTL with which a lease was granted, if this node has applied the grant. It checks no rights. */
+  findLeaseTtlMs(id: LeaseId): number | undefined;
 
   /** This node's own status. `health` is `undefined` while the node is not a running member. */
   status(): { readonly status: NodeStatus; readonly health: NodeHealth | undefined };

@@ -5,7 +5,7 @@
 import { KvorumError } from '../base/errors.js';
 import type { KvorumClient } from '../client/index.js';
 import { submitAbortable, type EngineCallback } from '../client/internal.js';
-import type { Revision } from '../kv/commands.js';
+import type { LeaseId, Revision } from '../kv/commands.js';
 import { findFormatLevel } from '../server/lifecycle/state.js';
 import type { Member } from '../wire/clients/responses.js';
 import type {
@@ -197,6 +197,10 @@ export class Gateway implements Backend {
 
   writtenAtMs(revision: Revision): number | undefined {
     return this.context.node.stateMachine?.writtenAtMs(revision);
+  }
+
+  findLeaseTtlMs(id: LeaseId): number | undefined {
+    return this.context.node.stateMachine?.findLeaseTtlMs(id);
   }
 
   status(): ReturnType<Backend['status']> {

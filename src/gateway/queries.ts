@@ -78,6 +78,7 @@ class PendingQuery {
     this.runner = runner;
     this.callOptions = callOptions;
     this.frame = buildValidatedFrame(() => toRequestFrame(query, timeoutMs));
+    if (query.scanLimits !== undefined) Object.assign(this.frame, { scanLimits: query.scanLimits });
     this.onLeader = query.onLeader === true ? true : undefined;
     this.deadlineMs = runner.context.env.clock.nowMs() + timeoutMs;
     this.resolve = resolve;

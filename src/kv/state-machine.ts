@@ -282,6 +282,11 @@ export class StateMachine {
     return this.context === undefined ? this.tables.leases.leasesAfter(id, limit) : undefined;
   }
 
+  /** The TTL with which a lease was granted. It never changes, so it can be read while an entry is partly applied. */
+  findLeaseTtlMs(id: LeaseId): number | undefined {
+    return this.tables.leases.get(id)?.ttlMs;
+  }
+
   /** Whether a renewal by the principal would be applied now. */
   mayRenew(lease: Lease, principal: PrincipalName | undefined): boolean {
     return mayRenew(this.tables, lease, principal, this.formatSupport.commandLevels.renewalRights <= this.formatLevel);

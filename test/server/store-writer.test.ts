@@ -22,7 +22,7 @@ function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
 }
 
 /** A writer whose batches the test completes. */
-function heldWriter(): {
+function heldWriter(mayFreezeMemtable = (): boolean => true): {
   batches: DoneCallback[];
   timers: (() => void)[];
   stateMachine: ReturnType<typeof machineOf>;
@@ -44,7 +44,7 @@ function heldWriter(): {
   const fail = (error: Error): void => expect.unreachable(error.message);
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail },
-    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    { mayFreezeMemtable, onProgress: () => undefined, mayCollectGarbage: () => true },
   );
   const applyNoop = (index: number): void => {
     stateMachine.applyEntry({ index, term: 1, times: undefined, commands: [] });
@@ -76,6 +76,17 @@ it('flushes entries without effects that were applied during a batch', () => {
   timers.shift()?.();
   batches.shift()?.(undefined);
   expect(stateMachine.durableAppliedIndex).toBe(2);
+});
+
+it('flushes at the end of the entry during which the interval ended', () => {
+  let isMidEntry = true;
+  const { batches, timers, applyNoop } = heldWriter(() => !isMidEntry);
+  applyNoop(1);
+  timers.shift()?.();
+  expect(batches).toHaveLength(0);
+  isMidEntry = false;
+  applyNoop(2);
+  expect(batches).toHaveLength(1);
 });
 
 it('stops the node when a batch fails, and treats none of it as durable', () => {

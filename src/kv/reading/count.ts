@@ -20,6 +20,8 @@ export interface CountQuery {
   readonly end: ByteString | undefined;
   /** 0 means the current revision. */
   readonly revision: Revision;
+  /** Counting may stop once it has found more keys than this. Default: no limit. */
+  readonly countMax?: number | undefined;
 }
 
 /** The number of keys at a revision. */
@@ -62,17 +64,19 @@ class KeyCounter {
   private readonly throttle: Throttle;
   private readonly done: DoneCallback;
   private readonly keysPerSliceMax: number;
+  private readonly countMax: number;
   /** The part of the span that is not counted yet. */
   private uncountedSpan: KeyInterval;
 
-  constructor(source: ScanSource, revision: Revision, span: KeySpan, throttle: Throttle, done: DoneCallback) {
+  constructor(source: ScanSource, revision: Revision, query: CountQuery, throttle: Throttle, done: DoneCallback) {
     this.source = source;
     this.cache = source.memtables.countCache;
     this.revision = revision;
     this.throttle = throttle;
     this.done = done;
     this.keysPerSliceMax = intervalsPerSlice * this.cache.keysPerIntervalMin;
-    this.uncountedSpan = { start: span.start, end: span.end ?? afterAllKeys };
+    this.countMax = query.countMax ?? Infinity;
+    this.uncountedSpan = { start: query.start, end: query.end ?? afterAllKeys };
   }
 
   /** Counts a span of one key, which needs only a point read. */
@@ -97,7 +101,7 @@ class KeyCounter {
     const counted = counts.countedPart(this.uncountedSpan);
     if (isRecent) this.countSpanFromCurrentCount(counted, counted.count);
     else this.countSpan(counted, counted.count);
-    if (this.uncountedSpan.start >= this.uncountedSpan.end) return this.done(undefined);
+    if (this.uncountedSpan.start >= this.uncountedSpan.end || this.count > this.countMax) return this.done(undefined);
     const part = counts.partToScan(this.uncountedSpan);
     const countInPage = cache.countInLastPage(revision, part);
     if (countInPage !== undefined) {

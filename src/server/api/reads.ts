@@ -29,6 +29,8 @@ interface PendingRead extends RoundMember {
   readonly deadlineMs: Millis;
   /** The access revision at which the read was authorized. */
   readonly accessRevision: number;
+  /** Set once a query of the lease table has found an entry partly applied. */
+  buildTableResponse?: () => ResponseFrame | undefined;
 }
 
 /** A get that waits for the disk. */
@@ -200,11 +202,7 @@ export class Reads {
   /** Called when the state machine has applied `index`. */
   onIndexApplied(index: LogIndex): void {
     this.rounds.onIndexApplied(index);
-    if (this.readsAwaitingRevision.length > 0) {
-      for (const read of this.readsAwaitingRevision) this.readyReads.push(read);
-      this.readsAwaitingRevision = [];
-      this.revisionWaitCountByCaller.clear();
-    }
+    if (this.readsAwaitingRevision.length > 0) this.resumeWaitingReads();
     this.scheduleReadyReads();
   }
 
@@ -220,6 +218,22 @@ export class Reads {
     this.diskGets.take(() => true);
     if (this.revisionTimer !== undefined) this.options.timers.clear(this.revisionTimer);
     if (this.deadlineTimer !== undefined) this.options.timers.clear(this.deadlineTimer);
+  }
+
+  /**
+   * Queries of the lease table run at once, for up to one time slice, because by the next tick a busy node is in the
+   * middle of its next entry.
+   */
+  private resumeWaitingReads(): void {
+    const { clock, sliceMs } = this.options;
+    const endMs = clock.nowMs() + sliceMs;
+    this.revisionWaitCountByCaller.clear();
+    for (const read of this.readsAwaitingRevision.splice(0)) {
+      const { buildTableResponse, caller } = read;
+      if (buildTableResponse !== undefined && caller.writableBytes > 0 && clock.nowMs() < endMs)
+        this.finishOrWait(read, buildTableResponse);
+      else this.readyReads.push(read);
+    }
   }
 
   /** Keeps a timer running to expire reads, as long as any read waits for confirmation, apply or the disk. */
@@ -365,8 +379,9 @@ export class Reads {
     } catch (error) {
       response = errorResponseFor(read.frame, error);
     }
-    if (response === undefined) this.awaitRevision(read);
-    else this.finish(read, response);
+    if (response !== undefined) return this.finish(read, response);
+    read.buildTableResponse = buildResponse;
+    this.awaitRevision(read);
   }
 
   private revisionAtResponse(frame: RevisionAtRequest): ResponseFrame {
@@ -457,14 +472,11 @@ export class Reads {
   private awaitRevision(read: PendingRead): void {
     if (this.options.clock.nowMs() >= read.rejectAtMs) {
       const { revision } = this.options.stateMachine;
-      this.finish(
-        read,
-        errorFrame(
-          read.frame,
-          'UNAVAILABLE',
-          `this node is at revision ${revision}, but the read needs ${read.frame.minRevision}; try another node`,
-        ),
-      );
+      const message =
+        read.buildTableResponse === undefined
+          ? `this node is at revision ${revision}, but the read needs ${read.frame.minRevision}; try another node`
+          : 'this node cannot read its leases while it applies a long write; retry';
+      this.finish(read, errorFrame(read.frame, 'UNAVAILABLE', message));
       return;
     }
     if (this.readsAwaitingRevision.length >= revisionWaitersMax) {

@@ -7,7 +7,17 @@ import type { ChangesResponse, CountResponse, RangeResponse } from '../../wire/c
 import type { ChangesRequest, CountRequest, KeyHistoryRequest, RangeRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 
-export type ScanRequest = RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest;
+/** Limits that the gateway can put on a scan of its own node. The wire protocol does not carry them. */
+export interface ScanLimits {
+  /** Replaces the usual size of a range's page. */
+  readonly pageBytesMax?: number;
+  /** See `CountQuery.countMax`. */
+  readonly countMax?: number;
+}
+
+export type ScanRequest = (RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest) & {
+  readonly scanLimits?: ScanLimits;
+};
 export type ScanResponse = RangeResponse | CountResponse | ChangesResponse;
 
 /** `done` is never called before this returns. */
@@ -18,13 +28,14 @@ export function runScan(
   done: (error: Error | undefined, response: ScanResponse) => void,
 ): void {
   const { requestId, revision } = frame;
-  const { pageRecordsMax, pageBytesMax } = wireLimits;
+  const { pageRecordsMax } = wireLimits;
+  const { pageBytesMax = wireLimits.pageBytesMax, countMax } = frame.scanLimits ?? {};
   switch (frame.kind) {
     case 'count': {
       const { start, end } = frame;
       const deliver = (error: Error | undefined, found: { revision: number; count: number }): void =>
         done(error, { kind: 'counted', requestId, revision: found.revision, count: found.count });
-      stateMachine.count({ start, end, revision }, deliver, throttle);
+      stateMachine.count({ start, end, revision, countMax }, deliver, throttle);
       return;
     }
     case 'range': {

@@ -172,6 +172,7 @@ export class Applier {
     const step = stateMachine.applyEntry(this.currentEntry);
     this.endPrefetch('command');
     if (step.kind === 'needs') {
+      this.hasYielded = true;
       this.fetchStoreRange(step.range);
       return true;
     }
@@ -191,7 +192,7 @@ export class Applier {
     this.queuePosition++;
     this.host.onEntryApplied(entry.index, entry.term, step.results);
     if (this.onStopped !== undefined) this.notifyStopped();
-    // A flush can start only between entries. If every slice ended within an entry, none would start.
+    // Flushes and lease reads run only between entries. If every slice ended within an entry, none would run.
     const mayContinue = !this.hasYielded;
     this.hasYielded = false;
     return mayContinue;

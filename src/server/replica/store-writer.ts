@@ -193,6 +193,8 @@ export class StoreWriter {
 
   private onInterval(): void {
     this.timer = undefined;
+    // If an entry is partly applied or a batch is in progress, the flush stays due until that has ended.
+    this.flushThroughIndex = this.context.stateMachine.appliedIndex;
     if (!this.isHalted && !this.isWriting) this.write();
   }
 

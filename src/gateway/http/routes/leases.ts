@@ -2,14 +2,14 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import type { Guard, RenewLeasesOperation, LeaseId, RevokeLeaseOperation } from '../../../kv/commands.js';
+import type { Guard, RenewLeasesOperation, RevokeLeaseOperation } from '../../../kv/commands.js';
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Command } from '../../backend.js';
 import { parseGuard } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
-import { defineRoute, type RouteContext, type Route } from '../route.js';
+import { defineRoute, type Route } from '../route.js';
 import { countSchema, keyFields, openApiComponent, writeResultSchema } from '../schemas.js';
 import { toClientOptions } from './writes.js';
 
@@ -48,12 +48,6 @@ function buildCommand(
   guard: Guard | undefined,
 ): Extract<Command, { kind: 'write' }> {
   return guard === undefined ? { kind: 'write', operation } : { kind: 'write', operation, guard };
-}
-
-/** `undefined` if the lease cannot be read, which must not fail a renewal that was applied. */
-async function readTtlMs({ backend, callOptions }: RouteContext, id: LeaseId): Promise<number | undefined> {
-  const page = await backend.query({ kind: 'leases', after: id - 1, limit: 1 }, callOptions).catch(() => undefined);
-  return page?.leases.find((one) => one.leaseId === id)?.ttlMs;
 }
 
 export const leaseRoutes: readonly Route[] = [
@@ -138,12 +132,13 @@ export const leaseRoutes: readonly Route[] = [
     headers: ['Kvorum-Guard'],
     body: { bytesMax: bodyBytesMax, schema: openApiComponent('KeepLease', z.strictObject({})) },
     responses: { 200: { description: 'The lease was renewed.', schema: leaseSchema }, 404: notFoundResponse },
-    async handle(context) {
-      const { backend, callOptions, request, parameters } = context;
+    async handle({ backend, callOptions, request, parameters }) {
       const { id } = parameters;
       const command = buildCommand({ kind: 'keepLeases', leaseIds: [id] }, parseGuard(request.headers));
-      const { count: renewed, revision } = await backend.execute(command, callOptions);
-      if (renewed > 0) return jsonReply({ id, ttlMs: await readTtlMs(context, id) }, revision);
+      const { count: renewed, revision, leases } = await backend.execute(command, callOptions);
+      // A renewal waits for no read. A node that has not applied the grant yet reports the time that remains.
+      const ttlMs = backend.findLeaseTtlMs(id) ?? leases?.[0]?.remainingMs;
+      if (renewed > 0) return jsonReply({ id, ttlMs }, revision);
       const message = `lease ${id} not found (expired, revoked, never granted, owned by another user, or with keys that this user may not write)`;
       throw new KvorumError('LEASE_NOT_FOUND', message);
     },
