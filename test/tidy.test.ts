@@ -135,6 +135,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [
       'src/base/assert.ts',
       'src/base/escapes.ts',
+      'src/base/progress-meter.ts',
       'src/base/host-lookup.ts',
       'src/base/http.ts',
       'src/base/json.ts',

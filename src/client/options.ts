@@ -396,7 +396,7 @@ export interface WatchSelection extends RangeSelection {
 export interface BackupOptions extends CallOptions {
   /** Omit history and back up only the current version of each key. Default false. */
   readonly currentOnly?: boolean | undefined;
-  /** The id of the node to back up from. Default: a follower, if one is connected. */
+  /** The id of the node to back up from. Default: a follower, or any other node if that one sends nothing. */
   readonly from?: string | undefined;
   /**
    * Verify while reading that the backup can be restored. Beyond about 400,000 versions, this uses 49 bytes per

@@ -54,6 +54,10 @@ export class PinnedView implements StoreView {
     });
   }
 
+  get hasEnded(): boolean {
+    return this.failure !== undefined;
+  }
+
   getLatest(key: ByteString): Uint8Array | undefined {
     if (this.failure !== undefined) throw this.failure;
     return this.store.getSync(key);

@@ -67,6 +67,8 @@ export function truncatePage(records: readonly StoreRecord[], bytesMax = Infinit
  * compacted history on disk, so open few views and always close them.
  */
 export interface StoreView {
+  /** True once the view is closed or has expired. A view that never expires may omit it. */
+  readonly hasEnded?: boolean;
   /**
    * Returns the key's current value in the store, which may be newer than the view. Throws once the view is
    * closed or has expired.
@@ -147,9 +149,13 @@ export interface ClosableStore extends OrderedStore {
 export interface StoreManager {
   /**
    * Opens a store, creating it durably if needed. `done` gets `CORRUPT` for a corrupt store and `DISK` for a
-   * system error.
+   * system error. Opening checks the store's files, and calls `onProgress` as it advances.
    */
-  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void;
+  open(
+    name: string,
+    done: (error: Error | undefined, store: ClosableStore | undefined) => void,
+    onProgress?: () => void,
+  ): void;
   /** The names of all stores, sorted. */
   list(done: (error: Error | undefined, names: readonly string[]) => void): void;
   /**

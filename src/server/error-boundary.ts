@@ -41,7 +41,7 @@ export function guardStores(
       call<[Error | undefined, ClosableStore | undefined]>(
         'opening of',
         `the store ${name}`,
-        (end) => stores.open(name, end),
+        (end, onProgress) => stores.open(name, end, onProgress),
         (error, store) => done(error, store && guardStore(store, `the store ${name}`, runGuarded, calls)),
       ),
     list: (done) => call('listing of', 'the stores', (end) => stores.list(end), done),

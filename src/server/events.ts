@@ -289,6 +289,15 @@ type SpaceEvent =
       readonly throughMs: Millis;
       readonly freedBytes: number;
     }
+  /** The leader has compacted the history before `revision` early, because it was most of a large store. */
+  | {
+      readonly kind: 'historyTooLarge';
+      readonly revision: number;
+      readonly throughMs: Millis;
+      readonly historyBytes: number;
+    }
+  /** A client or the leader has compacted history that is younger than `history.keepMs`. */
+  | { readonly kind: 'historyCompactedEarly'; readonly revision: number; readonly throughMs: Millis }
   /** `member` is short of disk space, and the leader drops no history for it. */
   | {
       readonly kind: 'historyKept';
@@ -349,6 +358,13 @@ type WatchEvent =
 /** Snapshot transfer, on the sending leader. */
 type SnapshotSendEvent =
   | { readonly kind: 'snapshotSendBegun'; readonly peer: NodeId; readonly sendingId: number }
+  /** For ten seconds, history has grown at least as fast as a snapshot was sent. */
+  | {
+      readonly kind: 'snapshotOutpaced';
+      readonly peer: NodeId;
+      readonly sentBytesPerSecond: number;
+      readonly writtenBytesPerSecond: number;
+    }
   /** The peer has stored the snapshot durably. */
   | {
       readonly kind: 'snapshotDelivered';
@@ -372,6 +388,13 @@ type SnapshotReceiveEvent =
       readonly peer: NodeId;
       readonly sendingId: number;
       readonly index: LogIndex;
+    }
+  /** Reported every five seconds while a snapshot arrives. */
+  | {
+      readonly kind: 'snapshotProgress';
+      readonly peer: NodeId;
+      readonly percent: number;
+      readonly leftMs: Millis | undefined;
     }
   /** The offer was declined because the local log and store already cover it. */
   | { readonly kind: 'snapshotOfferUnneeded'; readonly peer: NodeId; readonly index: LogIndex }

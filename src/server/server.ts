@@ -162,6 +162,8 @@ export interface RunningServer {
   status(): NodeStatus;
   /** Snapshot bytes received, for the progress display of `kvorum start`. @internal */
   snapshotBytes(): number;
+  /** How far the arriving snapshot is, for the same display. @internal */
+  snapshotProgress(): ServerNode['snapshotStats']['progress'];
   /**
    * Reloads the certificates, and adopts the member addresses of the configuration that `read` returns. Other
    * changed settings are logged and take effect at the next start. An invalid configuration is logged and
@@ -451,10 +453,11 @@ function createServiceTimers(node: ServerNode): Timers {
   });
 }
 
-function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes'> {
+function statsAccessors(node: ServerNode): Pick<RunningServer, 'status' | 'snapshotBytes' | 'snapshotProgress'> {
   return {
     status: () => node.status(),
     snapshotBytes: () => node.snapshotStats.bytesReceived,
+    snapshotProgress: () => node.snapshotStats.progress,
   };
 }
 

@@ -32,3 +32,12 @@ test('prints why a node is stuck, until it is removed', async () => {
   const lines = await linesOf((ms) => (ms < 3_000 ? { ...empty, trouble: 'not responding' } : undefined));
   expect(lines).toEqual(['catching up: log index 0 of 900 (the leader reports: not responding)']);
 });
+
+test('prints the percentage and the time left of a snapshot, and of the log', async () => {
+  const snapshotProgress = { percent: 40, leftMs: 180_000 };
+  expect(await linesOf((ms) => (ms < 3_000 ? { ...empty, snapshotProgress } : undefined))).toEqual([
+    'catching up: 40%, about 3 min left; log index 0 of 900',
+  ]);
+  const lines = await linesOf((ms) => ({ ...empty, appliedIndex: ms / 10 }));
+  expect(lines[1]).toBe('catching up: 61%, about 4 s left; log index 550 of 900');
+});

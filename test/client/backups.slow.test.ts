@@ -1,7 +1,11 @@
 // Backups in virtual time: they are complete snapshots of one revision under concurrent writes, can come from
 // a follower, and never pass as complete when truncated.
 
-import { expect, test } from 'vitest';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { saveOnlineBackup } from '../../src/cli/backups/save-online.js';
 import { BackupDecoder } from '../../src/backup/decoder.js';
 import type { Backup, BackupOptions, Kvorum } from '../../src/client/index.js';
 import { KvorumError } from '../../src/client/index.js';
@@ -49,8 +53,8 @@ async function fill(kv: Kvorum, keys: number): Promise<void> {
   await kv.delete({ start: 'k10', end: 'k2' });
 }
 
-/** A cluster whose nodes respond to requests for backups as `of` says: with an error, or with these bytes. */
-function providers(of: (nodeId: string) => string | readonly Uint8Array[]): {
+/** A cluster whose nodes respond to requests for backups as `of` says: with an error, these bytes, or not at all. */
+function providers(of: (nodeId: string) => string | readonly Uint8Array[] | undefined): {
   harness: Harness;
   requested: string[];
 } {
@@ -61,6 +65,7 @@ function providers(of: (nodeId: string) => string | readonly Uint8Array[]): {
       if (kind !== 'openStream') return;
       requested.push(node.nodeId);
       const given = of(node.nodeId);
+      if (given === undefined) return;
       const payloads = typeof given === 'string' ? [] : given;
       for (const [at, payload] of payloads.entries()) {
         node.respond(link, { kind: 'streamData', requestId, sequence: at + 1, payload });
@@ -218,4 +223,51 @@ test('closing the client fails a backup that has not ended', async () => {
   const backup = await kv.backup();
   await kv.close();
   await expect(read(backup)).rejects.toMatchObject({ code: 'CLOSED' });
+});
+
+test.each([undefined, 'DISK'])('moves on from nodes that respond with %s', async (response) => {
+  for (const healthy of ['n1', 'n2', 'n3']) {
+    const { harness, requested } = providers((nodeId) => (nodeId === healthy ? [backupOf([], emptyHeader)] : response));
+    expect(await after(harness, openBackup(harness.engine, {}, 3_000))).toMatchObject({ header: emptyHeader });
+    expect(new Set(requested).size).toBe(requested.length);
+  }
+});
+
+test.each([
+  [{ from: 'n2' }, ['n2']],
+  [{}, ['n1', 'n2', 'n3']],
+])('with %j, asks the silent nodes %j once, and names them', async (options, nodeIds) => {
+  const { harness, requested } = providers(() => undefined);
+  const error = (await after(harness, openBackup(harness.engine, options, 10_000))) as KvorumError;
+  expect([error.code, requested.sort()]).toEqual(['TIMEOUT', nodeIds]);
+  expect(error.message).toContain('node n2 has the request but sends nothing');
+});
+
+test('the next backup avoids the node on which one broke off', async () => {
+  const { harness, requested } = providers((nodeId) => [backupOf([], { ...emptyHeader, nodeId }).subarray(0, -1)]);
+  for (let i = 0; i < 3; i++) {
+    await after(harness, read((await after(harness, openBackup(harness.engine, {}, 10_000))) as Backup));
+  }
+  expect(requested.sort()).toEqual(['n1', 'n2', 'n3']);
+});
+
+test.each([
+  [{}, 2, ['a.backup']],
+  [{}, 3, []],
+  [{ from: 'n2' }, 1, []],
+])('backup save with %j leaves, after %i interruptions, the files %j', async (request, interruptions, files) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-save-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  let attempts = 0;
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield await Promise.resolve(backupOf([], emptyHeader));
+    if (++attempts <= interruptions) throw new KvorumError('TIMEOUT', 'no data');
+  }
+  const source = { header: emptyHeader, [Symbol.asyncIterator]: chunks, [Symbol.asyncDispose]: () => undefined };
+  const { signal } = new AbortController();
+  const options = { file: join(directory, 'a.backup'), bytesPerSecondMax: undefined, json: true, signal };
+  const code = await saveOnlineBackup({ backup: () => Promise.resolve(source as never) }, request, options).catch(
+    codeOf,
+  );
+  expect([code, readdirSync(directory)]).toEqual([files.length === 0 ? 'TIMEOUT' : undefined, files]);
 });

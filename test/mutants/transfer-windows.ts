@@ -25,7 +25,7 @@ export const transferWindowMutants: readonly Mutant[] = [
   mutant(
     'TW2',
     'a window is announced to 0.3.0',
-    ['server/peers/peers.ts', 'omitsWindow ? { ...frame, windowBytes: undefined } : frame', 'frame'],
+    ['server/peers/peers.ts', '{ ...frame, windowBytes: undefined }', 'frame'],
     [peers, 'announces a window only to a member that accepts one'],
   ),
   mutant(

@@ -1,50 +1,104 @@
 // How much history the leader keeps: by age, by revision count, and less if the store is mostly history.
 
 import { expect, it } from 'vitest';
-import { revisionToCompact } from '../../src/server/replica/history-retention.js';
+import type { NodeEvent } from '../../src/server/events.js';
+import { HistoryRetention } from '../../src/server/replica/history-retention.js';
 import { RevisionTimeTable } from '../../src/kv/tables/revision-times.js';
 
 const hour = 3_600_000;
 const mebibyte = 1_048_576;
 
-/** One revision per second, each of which supersedes `bytes` bytes. */
-function stateOf(revision: number, bytes: number, compactedRevision = 0) {
-  const revisionTimes = new RevisionTimeTable();
-  for (let at = 0; at < revision; at++) revisionTimes.record(at, at * 1_000, at * 1_000, at * bytes);
-  revisionTimes.compact(compactedRevision);
-  return {
-    revision,
-    compactedRevision,
-    supersededBytes: revision * bytes,
-    latestRevisionTime: (timeMs: number, through: number) => revisionTimes.latestAtOrBefore(timeMs, through),
+/** A leader that writes one revision per second. */
+function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, dbBytes = 0) {
+  const times = new RevisionTimeTable();
+  const events: NodeEvent[] = [];
+  const state = {
+    revision: 0,
+    compactedRevision: 0,
+    supersededBytes: 0,
+    sizeEstimate: { growthBytes: 0, staleSavedSizeBytes: 0 },
+    latestRevisionTime: (timeMs: number, through: number) => times.latestAtOrBefore(timeMs, through),
   };
+  const env = { report: (event: NodeEvent) => void events.push(event) };
+  const context = { env, config: { history }, stateMachine: state, status: () => ({ dbBytes }) };
+  let retention = new HistoryRetention(context);
+  const leader = {
+    events,
+    /** Each write supersedes `bytes`, and adds `growthBytes` to the live data. */
+    write(count: number, bytes = 1, growthBytes = 0) {
+      for (let i = 0; i < count; i++) {
+        const nowMs = state.revision * 1_000;
+        times.record(state.revision++, nowMs, nowMs, state.supersededBytes);
+        state.supersededBytes += bytes;
+        state.sizeEstimate.growthBytes += growthBytes;
+        retention.onEntryApplied(nowMs);
+      }
+      return leader;
+    },
+    /** Applies the compaction that is due, or the given one, and returns its revision. */
+    compact(nowMs = state.revision * 1_000, revision = retention.takeRevisionToCompact(nowMs)) {
+      if (revision !== undefined) times.compact((state.compactedRevision = revision));
+      retention.onEntryApplied(nowMs);
+      return revision;
+    },
+    restart() {
+      state.sizeEstimate.growthBytes = 0;
+      retention = new HistoryRetention(context);
+    },
+  };
+  return leader;
 }
 
-const small = (): number => 0;
-
 it('keeps an hour, and does not compact for less than a minute of history', () => {
-  const settings = { keepMs: hour, revisionsMin: 0 };
-  const at = (seconds: number, compacted = 0): number | undefined =>
-    revisionToCompact(stateOf(seconds, 1, compacted), settings, seconds * 1_000, small);
-  expect(at(3_600)).toBeUndefined();
-  expect(at(3_659)).toBeUndefined();
-  expect(at(3_700)).toBe(100);
-  expect(at(3_720, 100)).toBeUndefined();
-  expect(at(3_770, 100)).toBe(170);
+  const leader = createLeader({ keepMs: hour, revisionsMin: 0 });
+  const revisions = [3_600, 59, 41, 20, 50].map((seconds) => leader.write(seconds).compact());
+  expect(revisions).toEqual([undefined, undefined, 100, undefined, 170]);
+  expect(leader.events).toEqual([]);
 });
 
 it('keeps the newest revisions however old they are', () => {
-  const settings = { keepMs: 60_000, revisionsMin: 1_000 };
-  expect(revisionToCompact(stateOf(900, 1), settings, hour, small)).toBeUndefined();
-  expect(revisionToCompact(stateOf(1_500, 1), settings, hour, small)).toBe(500);
-  expect(revisionToCompact(stateOf(1_500, 1, 500), settings, hour, small)).toBeUndefined();
+  const leader = createLeader({ keepMs: 60_000, revisionsMin: 1_000 });
+  expect([900, 600, 0].map((count) => leader.write(count).compact(hour))).toEqual([undefined, 500, undefined]);
 });
 
 it('keeps a minute of a large store that is mostly history', () => {
-  const settings = { keepMs: hour, revisionsMin: 10_000 };
-  const state = stateOf(400, mebibyte);
-  expect(revisionToCompact(state, settings, 400_000, () => 900 * mebibyte)).toBeUndefined();
-  expect(revisionToCompact(state, settings, 400_000, () => 600 * mebibyte)).toBe(340);
+  expect(
+    createLeader(undefined, 900 * mebibyte)
+      .write(400, mebibyte)
+      .compact(),
+  ).toBeUndefined();
+  const leader = createLeader(undefined, 600 * mebibyte);
+  expect(leader.write(400, mebibyte).compact()).toBe(340);
+  expect(leader.events).toEqual([
+    { kind: 'historyTooLarge', revision: 340, throughMs: 340_000, historyBytes: 400 * mebibyte },
+  ]);
   // Little history remains.
-  expect(revisionToCompact(stateOf(420, mebibyte, 340), settings, 420_000, small)).toBeUndefined();
+  expect(leader.write(20, mebibyte).compact()).toBeUndefined();
+});
+
+it('logs an early compaction that it has not proposed', () => {
+  const leader = createLeader().write(100);
+  leader.compact(100_000, 50);
+  expect(leader.events).toEqual([{ kind: 'historyCompactedEarly', revision: 50, throughMs: 50_000 }]);
+});
+
+it.each([
+  ['one delete', 1, false],
+  ['many small deletes', 800, false],
+  ['a delete before a restart', 1, true],
+])('keeps the history of %s for the whole period, and then drops nothing younger', (_name, count, restarts) => {
+  const bytes = (400 * mebibyte) / count;
+  const leader = createLeader()
+    .write(1, 0, 400 * mebibyte)
+    .write(count, bytes, -bytes);
+  if (restarts) leader.restart();
+  expect(leader.write(3_599 - count).compact()).toBeUndefined();
+  expect(leader.write(900).compact()).toBe(900);
+});
+
+it.each([false, true])('bounds the history of a queue, also after a large delete and a restart: %s', (restarts) => {
+  const leader = createLeader().write(1, 400 * mebibyte, -400 * mebibyte);
+  if (restarts) leader.restart();
+  const cycle = () => leader.write(100, 0, mebibyte).write(100, mebibyte, -mebibyte).compact();
+  expect(Array.from({ length: 9 }, cycle).filter(Boolean)).toEqual([541, 1_141, 1_741]);
 });

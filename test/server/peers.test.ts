@@ -476,6 +476,34 @@ describe('a snapshot frame', () => {
     expect([bench.take(1), bench.take(2)]).toEqual([[announcing], [cursor]]);
   });
 
+  test('sends the size and the history id of a snapshot only to a member that accepts them', () => {
+    const bench = new Bench();
+    const offer = {
+      kind: 'snapshotOffer',
+      sendingId: 7,
+      appliedIndex: 1,
+      appliedTerm: 1,
+      revision: 1,
+      formatLevel: 1,
+    } as const;
+    const chunk = {
+      kind: 'snapshotChunk',
+      sendingId: 7,
+      sequence: 1,
+      part: 'history',
+      records: [],
+      hash: '0'.repeat(16),
+    } as const;
+    const extended = [
+      { ...offer, historyId: 6 },
+      { ...chunk, totalBytes: 9 },
+    ];
+    bench.dial(1);
+    bench.dial(2, memberSide('n3'), { acceptsSnapshotProgress: undefined });
+    for (const peer of ['n2', 'n3']) for (const frame of extended) bench.peers.sendSnapshot(peer, frame);
+    expect([bench.take(1), bench.take(2)]).toEqual([extended, [offer, chunk]]);
+  });
+
   test('leaves space in the buffer of the link for heartbeats', () => {
     const bench = new Bench();
     const hash = '0'.repeat(16);

@@ -78,7 +78,7 @@ describe('the window', () => {
     expect(fixture.source.sender.bufferedBytes).toBeLessThan(20_000);
   });
 
-  test('nearly half of the time is left to concurrent writes', () => {
+  test('concurrent writes do not slow the transfer', () => {
     const chunksWithin10Ms = (isWritten: boolean): number => {
       const fixture = new Fixture(300);
       fixture.source.sender.start('n2');
@@ -94,7 +94,7 @@ describe('the window', () => {
     };
     const alone = chunksWithin10Ms(false);
     expect(alone).toBeGreaterThan(15);
-    expect(chunksWithin10Ms(true) / alone).toBeCloseTo(0.57, 1);
+    expect(chunksWithin10Ms(true)).toBe(alone);
   });
 
   test('a full link is retried, and nothing is lost', () => {

@@ -6,8 +6,9 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { Clock, DoneCallback, EventReporter, NodeTimers, Timers } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
+import { estimateHistorySize } from '../../src/kv/history-size.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import type { ClosableStore, StoreManager } from '../../src/kv/store.js';
+import type { ClosableStore, StoreManager, StoreView } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../../src/server/snapshots/receiver.js';
@@ -190,10 +191,12 @@ export class Machine {
   receiver: SnapshotReceiver;
   isNeeded = true;
   hasSpace = true;
-  matchIndex = 0;
+  matchIndex: number | undefined = 0;
   stagingNumber = 2;
   /** The number of views that the sender has opened. */
   views = 0;
+  /** The views that pin history. Removing one makes it expire. */
+  readonly openViews = new Set<StoreView>();
   private readonly world: World;
   private sequence = 0;
   private incarnation = 0;
@@ -226,7 +229,7 @@ export class Machine {
     const index = this.stateMachine.appliedIndex + 1;
     const nowMs = Math.floor(this.world.time.nowMs);
     const times = { clusterTimeMs: nowMs, wallTimeMs: nowMs };
-    const entry = { index, term: 3, times, commands };
+    const entry = { index, term: 3, times, commands, ...(index === 1 && { formatLevel: this.world.formatLevel }) };
     this.respondsImmediately = true;
     for (let step = this.stateMachine.applyEntry(entry); step.kind === 'needs';) {
       const { range } = step;
@@ -318,10 +321,21 @@ export class Machine {
       electionTimeoutMs: 1_000,
       openView: () => {
         this.views++;
-        return this.store.openView();
+        const view = this.store.openView();
+        const openViews = this.openViews.add(view);
+        return {
+          ...view,
+          get hasEnded() {
+            return !openViews.has(view);
+          },
+          close: () => {
+            openViews.delete(view);
+            view.close();
+          },
+        };
       },
       durableAppliedIndex: () => this.stateMachine.durableAppliedIndex,
-      appliedIndex: () => this.stateMachine.appliedIndex,
+      historySize: () => estimateHistorySize(this.stateMachine),
       matchIndexFor: () => this.matchIndex,
       send,
       onCorruption: (error) => this.damage.push(error),
@@ -361,6 +375,8 @@ export class World {
   /** Links on which `send` returns false. */
   full = new Set<string>();
   latencyMs = 1;
+  /** The level at which machines write their first entry. */
+  formatLevel = 1;
   /** The chunk size of machines created from now on. */
   chunkBytesMax = 4_000;
   /** The window that machines created from now on announce. With 0, two chunks may be unacknowledged. */

@@ -2,7 +2,8 @@
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { Disk, DoneCallback } from '../../src/base/env.js';
-import { guardDisk } from '../../src/server/error-boundary.js';
+import type { StoreManager } from '../../src/kv/store.js';
+import { guardDisk, guardStores } from '../../src/server/error-boundary.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { systemTimers } from '../../src/server/platform.js';
 import { StorageCalls } from '../../src/server/resources/storage-calls.js';
@@ -50,4 +51,17 @@ test('a call that throws is not pending, and a stop leaves no timer', () => {
   expect(() => disk.freeBytes(() => undefined)).toThrow('refused');
   calls.stop();
   expect([calls.oldest(), vi.getTimerCount()]).toEqual([undefined, 0]);
+});
+
+test('the opening of a store is hung only once it stops advancing', () => {
+  const { events, calls } = createWorld({});
+  const open = vi.fn<StoreManager['open']>();
+  guardStores({ open, list: vi.fn(), remove: vi.fn() }, (run) => run(), calls).open('db', () => undefined);
+  for (let step = 0; step < 10; step++) {
+    vi.advanceTimersByTime(4_000);
+    open.mock.lastCall?.[2]?.();
+  }
+  expect([events, calls.warning]).toEqual([[], '']);
+  vi.advanceTimersByTime(5_000);
+  expect(events).toEqual([{ kind: 'storageCallHung', call: 'opening of the store db', forMs: 5_000 }]);
 });

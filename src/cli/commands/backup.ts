@@ -57,11 +57,8 @@ function addSaveCommand(backup: Command): void {
 }
 
 async function runSave(file: string | undefined, flags: SaveFlags): Promise<void> {
-  const {
-    saveBackup: save,
-    saveDataDirectory: saveDirectory,
-    rejectTerminalOutput: checkTarget,
-  }: typeof Save = await import('../backups/save.js');
+  const { saveDataDirectory: saveDirectory, rejectTerminalOutput: checkTarget }: typeof Save =
+    await import('../backups/save.js');
   const { rateLimit, from, currentOnly, dataDir, timeout: timeoutMs, json = false } = flags;
   if (dataDir !== undefined && from !== undefined) {
     throw new UsageError('--data-dir cannot be used with --from: the directory already determines the node');
@@ -81,11 +78,8 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
       return (await import('../backups/salvage.js')).salvageDataDirectory(dataDir, flags, options);
     }
     if (dataDir !== undefined) return saveDirectory(dataDir, currentOnly === true, options);
-    return withClient(flags, async (client) => {
-      // `save` verifies the backup itself, with its temporary file next to the output.
-      await using source = await client.backup({ from, currentOnly, verify: false, timeoutMs, signal });
-      await save(source, options);
-    });
+    const { saveOnlineBackup } = await import('../backups/save-online.js');
+    return withClient(flags, (client) => saveOnlineBackup(client, { from, currentOnly, timeoutMs }, options));
   });
 }
 

@@ -145,7 +145,15 @@ export async function superviseJoin(flags: JoinFlags, server: RunningServer, sig
     const all = await members.list({ timeoutMs: joinProgressTimeoutMs, signal });
     const { nodeId, commitIndex, appliedIndex } = server.status();
     const own = all.find(({ id }) => id === nodeId);
-    return own && { ...own, commitIndex, appliedIndex, snapshotBytes: server.snapshotBytes() };
+    return (
+      own && {
+        ...own,
+        commitIndex,
+        appliedIndex,
+        snapshotBytes: server.snapshotBytes(),
+        snapshotProgress: server.snapshotProgress(),
+      }
+    );
   };
   const show = async (client: KvorumClient): Promise<void> => {
     const options = { timeoutMs: joinProgressTimeoutMs, signal };

@@ -2,6 +2,7 @@
 // node's snapshot progress. It prints whole lines, because the node's log on stderr would garble a redrawn
 // one.
 
+import { describeProgress, ProgressMeter, type ProgressEstimate } from '../../base/progress-meter.js';
 import type { ClusterMember } from '../../client/index.js';
 import { formatBytes } from './output.js';
 
@@ -14,6 +15,7 @@ export interface CatchUpSample extends Pick<ClusterMember, 'entriesBehind' | 'tr
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly snapshotBytes: number;
+  readonly snapshotProgress?: ProgressEstimate | undefined;
 }
 
 export interface CatchUpEnv {
@@ -27,6 +29,7 @@ export interface CatchUpEnv {
 export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise<void> {
   // Under write load the node always lags slightly, so the goal is the leader's index at the previous poll.
   let goal = Infinity;
+  const logMeter = new ProgressMeter();
   for (let polls = 0; ; polls++) {
     const now = await sample();
     if (now === undefined) return;
@@ -35,13 +38,19 @@ export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    if (polls % pollsPerProgressLine === 1) report(formatProgress(now, goal));
+    const logProgress = now.appliedIndex === 0 ? undefined : logMeter.update(now.appliedIndex, goal, polls * pollMs);
+    if (polls % pollsPerProgressLine === 1) report(formatProgress(now, goal, now.snapshotProgress ?? logProgress));
     await wait(pollMs);
   }
 }
 
-function formatProgress({ appliedIndex, snapshotBytes, trouble }: CatchUpSample, goal: number): string {
+function formatProgress(
+  { appliedIndex, snapshotBytes, trouble }: CatchUpSample,
+  goal: number,
+  progress: ProgressEstimate | undefined,
+): string {
+  const estimate = progress === undefined ? '' : `${describeProgress(progress)}; `;
   const snapshot = snapshotBytes === 0 ? '' : `, ${formatBytes(snapshotBytes)} of a snapshot received`;
   const seen = trouble === '' ? '' : ` (the leader reports: ${trouble})`;
-  return `catching up: log index ${appliedIndex} of ${goal}${snapshot}${seen}`;
+  return `catching up: ${estimate}log index ${appliedIndex} of ${goal}${snapshot}${seen}`;
 }

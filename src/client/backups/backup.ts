@@ -1,6 +1,7 @@
 // Implements `kv.backup()`, which streams a backup file from a node. Until the first bytes arrive, a failure
-// moves the request to another node. After that the backup cannot resume elsewhere, because each node takes
-// its own snapshot. The stream must never end without an error before the last frame has arrived.
+// moves the request to another node, and silence adds a request to another node. After that the backup cannot resume
+// elsewhere, because each node takes its own snapshot. The stream must never end without an error before the last
+// frame has arrived.
 
 import { FrameReader, type Frame } from '../../backup/frames.js';
 import { decodeHeader, type BackupHeader } from '../../backup/header.js';
@@ -23,6 +24,16 @@ const flowControlWindowBytes = 1_048_576;
 /** The size to which the window can grow while the reader keeps up with a distant node. */
 const flowControlWindowBytesMax = 16 * 1_048_576;
 const retryMsMax = 500;
+/**
+ * A node with a hung disk or without its peers accepts the request and sends nothing. Another node is asked after this
+ * long, or sooner if the timeout is short. The first request stays open, because its node may only be busy.
+ */
+const hedgeDelayMsMax = 2_000;
+/** Errors that concern only the node that returns them. */
+const nodeErrorCodes: ReadonlySet<string> = new Set(['UNSUPPORTED', 'DISK', 'CORRUPT']);
+
+/** The nodes on which a client's backups have broken off since its last complete one. The next backup asks them last. */
+const interruptedNodesByEngine = new WeakMap<ClientEngine, ReadonlySet<string>>();
 
 /** Resolves when the first bytes have arrived. Rejects as `Kvorum.backup` does. */
 export function openBackup(
@@ -71,14 +82,19 @@ class BackupDownload implements Backup {
   #pendingOpen: PendingOpen | undefined;
   #header: BackupHeader | undefined;
   readonly #frames = new FrameReader();
+  /** Fires when another node is to be asked. */
+  readonly #hedgeTimer: ReturnType<ClientEngine['createTimer']>;
+  /** The requests that have had no response, at most one per node. */
+  readonly #silentStreams = new Set<StreamHandle>();
+  /** The stream that sent data first. */
   #stream: StreamHandle | undefined;
   /** Received but not yet read. */
   #payloads: Uint8Array[] = [];
   /** The error from the last node that was tried. */
   #lastRejection: KvorumError | undefined;
-  readonly #avoidedNodes = new Set<string>();
-  /** Nodes whose version does not support backups. */
-  readonly #unsupportedNodes = new Set<string>();
+  readonly #avoidedNodes: Set<string>;
+  /** Nodes that have returned one of `nodeErrorCodes`. */
+  readonly #unableNodes = new Set<string>();
   #isEnded = false;
 
   constructor(engine: ClientEngine, request: BackupRequest, opening: PendingOpen) {
@@ -87,6 +103,8 @@ class BackupDownload implements Backup {
     this.#pendingReads = new PendingReads(engine);
     this.#pendingOpen = opening;
     this.#idleTimer = engine.createTimer(() => this.#end(this.#timeoutError()));
+    this.#hedgeTimer = engine.createTimer(() => this.#open());
+    this.#avoidedNodes = new Set(interruptedNodesByEngine.get(engine));
   }
 
   get header(): BackupHeader {
@@ -132,12 +150,26 @@ class BackupDownload implements Backup {
 
   // ---- before the first bytes
 
+  get #silentNodeIds(): string[] {
+    return [...this.#silentStreams].flatMap(({ nodeId }) => nodeId ?? []);
+  }
+
   #open(): void {
-    if (this.#isEnded) return;
-    const { encodedArgument, sourceNodeId } = this.#request;
+    if (this.#isEnded || this.#stream !== undefined) return;
+    const { encodedArgument, sourceNodeId, idleTimeoutMs } = this.#request;
     const others = this.#engine.nodes().flatMap(({ nodeId }) => nodeId ?? []);
-    const avoidedNodes =
-      sourceNodeId === undefined ? this.#avoidedNodes : new Set(others.filter((nodeId) => nodeId !== sourceNodeId));
+    const silentNodeIds = this.#silentNodeIds;
+    if (sourceNodeId === undefined) {
+      this.#hedgeTimer.set(
+        this.#engine.nowMs() + Math.min(hedgeDelayMsMax, idleTimeoutMs / Math.max(4, others.length)),
+      );
+      if (others.length > 0 && others.every((nodeId) => silentNodeIds.includes(nodeId))) return;
+    }
+    const avoidedNodes = new Set(
+      sourceNodeId === undefined
+        ? [...this.#avoidedNodes, ...silentNodeIds]
+        : others.filter((nodeId) => nodeId !== sourceNodeId),
+    );
     const stream = this.#engine.openStream(
       {
         topic: backupTopic,
@@ -149,26 +181,39 @@ class BackupDownload implements Backup {
       },
       {
         data: (payload) => {
+          if (this.#silentStreams.delete(stream)) {
+            this.#stream = stream;
+            this.#closeSilentStreams();
+          }
           if (this.#stream === stream) this.#receive(payload, stream);
         },
         onEnd: (error) => {
           if (this.#stream === stream) this.#onEnd(error);
+          else if (this.#silentStreams.delete(stream)) this.#onRejected(stream.nodeId, error);
         },
       },
     );
-    this.#stream = stream;
-    if (sourceNodeId === undefined || stream.nodeId === undefined || stream.nodeId === sourceNodeId) return;
+    const { nodeId } = stream;
+    if (nodeId === undefined || ((sourceNodeId ?? nodeId) === nodeId && !silentNodeIds.includes(nodeId))) {
+      this.#silentStreams.add(stream);
+      return;
+    }
     stream.close();
+    // Every reachable node has been tried, so the next request starts another round.
+    if (sourceNodeId === undefined) return this.#avoidedNodes.clear();
     const known = others.length === 0 ? 'no nodes are known yet' : `the known nodes are ${others.join(', ')}`;
     this.#retry(new KvorumError('UNAVAILABLE', `node ${sourceNodeId} is not connected; ${known}`));
   }
 
   /** Handles a stream that ended without data: fails the backup, or tries another node. */
-  #onRejected(error: KvorumError): void {
-    const nodeId = this.#stream?.nodeId;
-    if (error.code === 'UNSUPPORTED' && nodeId !== undefined) this.#unsupportedNodes.add(nodeId);
-    const isKnown = this.#engine.nodes().some((node) => !this.#unsupportedNodes.has(node.nodeId ?? ''));
-    const mayRetry = error.code === 'UNSUPPORTED' && isKnown && this.#request.sourceNodeId === undefined;
+  #onRejected(
+    nodeId: string | undefined,
+    error = new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'),
+  ): void {
+    const isNodeError = nodeErrorCodes.has(error.code);
+    if (isNodeError && nodeId !== undefined) this.#unableNodes.add(nodeId);
+    const hasOther = this.#engine.nodes().some((node) => !this.#unableNodes.has(node.nodeId ?? ''));
+    const mayRetry = isNodeError && hasOther && this.#request.sourceNodeId === undefined;
     if (retryActionFor(error.code, false, false) === 'fail' && !mayRetry) {
       this.#end(error);
       return;
@@ -183,8 +228,14 @@ class BackupDownload implements Backup {
 
   #retry(lastRejection: KvorumError | undefined): void {
     this.#lastRejection = lastRejection;
-    this.#stream = undefined;
+    this.#hedgeTimer.clear();
     this.#engine.sleepRandom(0, retryMsMax, () => this.#open());
+  }
+
+  #closeSilentStreams(): void {
+    this.#hedgeTimer.clear();
+    for (const stream of this.#silentStreams) stream.close();
+    this.#silentStreams.clear();
   }
 
   // ---- receiving
@@ -219,11 +270,8 @@ class BackupDownload implements Backup {
   }
 
   #onEnd(error: KvorumError | undefined): void {
-    if (this.#header === undefined) {
-      this.#onRejected(error ?? new KvorumError('UNAVAILABLE', 'the node ended the backup without sending data'));
-      return;
-    }
     const why = error ?? this.#truncationError();
+    if (why === undefined) interruptedNodesByEngine.delete(this.#engine);
     const lost = `the backup was interrupted: ${why?.message}; discard the partial data and start a new backup`;
     this.#end(why === undefined ? undefined : new KvorumError(why.code, lost, { cause: why }));
   }
@@ -246,7 +294,11 @@ class BackupDownload implements Backup {
 
   #timeoutError(): KvorumError {
     const { idleTimeoutMs } = this.#request;
-    const reason = this.#lastRejection?.message ?? this.#engine.describe();
+    const silentNodeIds = this.#header === undefined ? this.#silentNodeIds : [this.#header.nodeId];
+    const reason = [
+      ...silentNodeIds.map((nodeId) => `node ${nodeId} has the request but sends nothing`),
+      this.#lastRejection?.message ?? this.#engine.describe(),
+    ].join('; ');
     return new KvorumError('TIMEOUT', `no backup data arrived within ${idleTimeoutMs} ms: ${reason}`);
   }
 
@@ -255,6 +307,7 @@ class BackupDownload implements Backup {
     this.#isEnded = true;
     const { signal } = this.#request;
     this.#idleTimer.clear();
+    this.#closeSilentStreams();
     this.#stream?.close();
     if (signal !== undefined) stopListening(signal, this.#abortListener);
     if (this.#pendingOpen !== undefined) {
@@ -262,6 +315,9 @@ class BackupDownload implements Backup {
       this.#pendingOpen.reject(error ?? new KvorumError('CLOSED', 'the backup was closed before it began'));
       this.#pendingOpen = undefined;
       return;
+    }
+    if (error !== undefined && error.code !== 'ABORTED') {
+      interruptedNodesByEngine.set(this.#engine, new Set([...this.#avoidedNodes, this.header.nodeId]));
     }
     this.#pendingReads.end(error);
   }

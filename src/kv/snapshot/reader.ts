@@ -1,5 +1,5 @@
 // Reads a store view (a consistent state of the store at one log index) as the chunks of a Raft snapshot:
-// history after a position, then the tables. It reads only on demand and holds at most one page beyond the
+// history after a position, then the tables. It reads only on demand, and holds at most two pages beyond the
 // chunk being filled.
 
 import { assert, assertDefined } from '../../base/assert.js';
@@ -42,11 +42,13 @@ export interface ChunkLimits {
   readonly recordsMax: number;
 }
 
-/** The size limit of one store read. Processing a page of this size takes about half a millisecond. */
+/** The size limit of one store read without read-ahead. Processing it takes about half a millisecond. */
 const pageBytesMax = 65_536;
+/** The limits of a page that is read ahead. The event loop verifies a page in one piece. */
+const readAheadLimits: ChunkLimits = { bytesMax: 2 * 1_048_576, recordsMax: 2_048 };
 
 export class SnapshotReader {
-  private readonly view: StoreView;
+  readonly view: StoreView;
   private limits: ChunkLimits;
   /** The records that were read but not yet taken, in ascending order. */
   private bufferedRecords: StoreRecord[] = [];
@@ -61,6 +63,7 @@ export class SnapshotReader {
   private lastKey: ByteString = '';
   private isAtEnd = false;
   private isFetching = false;
+  private readAheadBytes = 0;
 
   constructor(view: StoreView, limits: ChunkLimits, kinds: TableKinds) {
     this.view = view;
@@ -98,6 +101,20 @@ export class SnapshotReader {
     this.limits = { ...this.limits, bytesMax };
   }
 
+  /**
+   * Reads pages of up to this size from now on, whatever the size of the chunks. A read takes several ticks of the event
+   * loop, so on a busy node the size of a page decides the speed.
+   */
+  setReadAhead(bytes: number): void {
+    this.readAheadBytes = Math.min(bytes, readAheadLimits.bytesMax);
+  }
+
+  /** Whether less than a page is buffered, so that the next one should be read while the buffer drains. */
+  get shouldReadAhead(): boolean {
+    const isLow = this.bufferedBytes < this.readAheadBytes && this.bufferedRecords.length < readAheadLimits.recordsMax;
+    return isLow && !this.isAtEnd;
+  }
+
   /** Returns the next chunk of the current part, `'fill'` if more must be read first, or `'end'`. */
   takeChunk(): readonly StoreRecord[] | 'fill' | 'end' {
     const { bytesMax, recordsMax } = this.limits;
@@ -117,8 +134,9 @@ export class SnapshotReader {
   }
 
   /**
-   * Reads one page. Call only after `takeChunk` returned `'fill'`, and never concurrently. Fails with `CORRUPT` on
-   * a bad checksum: otherwise the receiver would reject the record and this node would never notice.
+   * Reads one page. Call only after `takeChunk` returned `'fill'` or if `shouldReadAhead`, and never concurrently.
+   * Fails with `CORRUPT` on a bad checksum: otherwise the receiver would reject the record and this node would never
+   * notice.
    */
   fillBuffer(done: DoneCallback): void {
     assert(!this.isFetching, 'a snapshot page was requested while another read was in progress');
@@ -140,10 +158,13 @@ export class SnapshotReader {
     this.view.close();
   }
 
-  /** The range that completes the next chunk. Valid only after `takeChunk` returned `'fill'`. */
+  /** The next page. Without read-ahead, it only completes the next chunk. */
   private nextRange(): StoreRange {
-    const limit = this.limits.recordsMax - this.bufferedRecords.length;
-    const bytesMax = Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);
+    const readsAhead = this.readAheadBytes > 0;
+    const limit = readsAhead ? readAheadLimits.recordsMax : this.limits.recordsMax - this.bufferedRecords.length;
+    const bytesMax = readsAhead
+      ? this.readAheadBytes
+      : Math.min(this.limits.bytesMax - this.bufferedBytes, pageBytesMax);
     if (this.phase === 'tables') {
       return { ...prefixRange(this.currentTableKind().recordKind.keyOrPrefix, this.lastKey, limit), bytesMax };
     }

@@ -41,6 +41,8 @@ const pageRecordsMax = 64;
 export interface StagingOptions {
   /** The garbage collection progress of the incoming history. */
   readonly gcProgress: GcProgress;
+  /** The incoming history has exactly the gaps of the history that the store last received. Default `false`. */
+  readonly isSameHistory?: boolean;
   readonly formatSupport: FormatSupport;
   readonly tableKinds: TableKinds;
 }
@@ -71,7 +73,7 @@ export function prepareStaging(
         found = verifyProgress(recorded, records[0], plan.gcProgress);
       });
       if (found === undefined) done(corruption, undefined);
-      else if (!canResume(found, plan.gcProgress)) done(undefined, undefined);
+      else if (plan.isSameHistory !== true && !canResume(found, plan.gcProgress)) done(undefined, undefined);
       else beginStaging(store, found, plan, done);
     });
   });

@@ -2,6 +2,7 @@
 // match the `event` field of a line (event-log.ts).
 
 import type { LogFields } from '../../base/env.js';
+import { describeProgress } from '../../base/progress-meter.js';
 import { raftSettings } from '../../raft/config.js';
 import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
 import { explanationByReason, formatTime } from '../resources/history-dropper.js';
@@ -384,6 +385,18 @@ const logMessages = {
       return `dropped the history from ${from} to ${through}, because node ${member} is short of disk space`;
     },
   },
+  historyTooLarge: {
+    level: 'warn',
+    text: ({ throughMs, historyBytes }) => {
+      const through = formatTime(throughMs);
+      return `dropped the history up to ${through} early, because its ${historyBytes} bytes were more than half of the store`;
+    },
+  },
+  historyCompactedEarly: {
+    level: 'info',
+    text: ({ revision }) => `the history before revision ${revision} was compacted before history.keepMs had passed`,
+    rateLimitKey: () => 'history',
+  },
   historyKept: {
     level: 'warn',
     text: ({ member, reason }) => {
@@ -507,6 +520,12 @@ const logMessages = {
     text: ({ peer }) => `sending a snapshot to node ${peer}`,
     rateLimitKey: peerRateLimitKey,
   },
+  snapshotOutpaced: {
+    level: 'warn',
+    text: ({ peer, sentBytesPerSecond, writtenBytesPerSecond }) =>
+      `the snapshot for node ${peer} is not gaining on the writers: ${sentBytesPerSecond} bytes per second are sent and ${writtenBytesPerSecond} written; reduce the writes, or check that node's disk and link`,
+    rateLimitKey: peerRateLimitKey,
+  },
   snapshotDelivered: { level: 'info', text: ({ peer }) => `node ${peer} has stored the snapshot` },
   snapshotSendFailed: {
     level: 'warn',
@@ -518,6 +537,14 @@ const logMessages = {
     level: 'info',
     text: ({ peer }) => `receiving a snapshot from node ${peer}`,
     rateLimitKey: peerRateLimitKey,
+  },
+  snapshotProgress: {
+    level: 'info',
+    text: ({ peer, percent, leftMs }) => {
+      const progress = describeProgress({ percent, leftMs });
+      return `the snapshot from node ${peer} is at ${progress}`;
+    },
+    fields: ({ peer, percent, leftMs = null }) => ({ peer, percent, leftMs }),
   },
   snapshotOfferUnneeded: {
     level: 'debug',

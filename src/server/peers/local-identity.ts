@@ -53,6 +53,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     relays: true,
     exchangesConditions: true,
     acceptsSnapshotWindow: true,
+    acceptsSnapshotProgress: true,
   };
 }
 

@@ -294,9 +294,7 @@ export class Peers implements RelayLinks {
     if (outbound?.stage !== 'authenticated') return false;
     const { network } = this.options;
     if (frame.kind === 'snapshotChunk' && network.bufferedBytes(outbound.link) >= snapshotBacklogBytesMax) return false;
-    // An older release would close the link on a cursor with a window.
-    const omitsWindow = frame.kind === 'snapshotCursor' && outbound.handshake?.acceptor.acceptsSnapshotWindow !== true;
-    return network.send(outbound.link, encodePeerFrames([omitsWindow ? { ...frame, windowBytes: undefined } : frame]));
+    return network.send(outbound.link, encodePeerFrames([omitUnsupportedFields(frame, outbound.handshake?.acceptor)]));
   }
 
   relayStateFor(peer: NodeId): RelayLinkState {
@@ -734,4 +732,13 @@ export class Peers implements RelayLinks {
       this.options.onLinkLost(inbound.peer);
     }
   }
+}
+
+/** An older release would close the link on a snapshot frame with fields that it does not know. */
+function omitUnsupportedFields(frame: SnapshotFrame, hello: PeerHello | undefined): SnapshotFrame {
+  if (frame.kind === 'snapshotCursor' && hello?.acceptsSnapshotWindow !== true)
+    return { ...frame, windowBytes: undefined };
+  if (hello?.acceptsSnapshotProgress === true) return frame;
+  if (frame.kind === 'snapshotOffer') return { ...frame, historyId: undefined };
+  return frame.kind === 'snapshotChunk' ? { ...frame, totalBytes: undefined } : frame;
 }

@@ -4,23 +4,19 @@
 // writes none. These checks run once per heartbeat, except while more leases are due than one entry can expire.
 
 import type { Millis } from '../../base/env.js';
-import type { LeaderCommand } from '../../kv/commands.js';
+import type { LeaderCommand, Revision } from '../../kv/commands.js';
 import type { LogIndex } from '../../raft/types.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
-import type { HistoryDropper } from '../resources/history-dropper.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
-import { revisionToCompact, type HistoryState } from './history-retention.js';
 
 export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'formatSupport' | 'formatLevel'> {
   readonly env: Pick<ReplicaContext['env'], 'timers'>;
   readonly stateMachine: Pick<
     ReplicaContext['stateMachine'],
     'appliedIndex' | 'nextDeadlineMs' | 'nextLeaseDeadlineMs'
-  > &
-    HistoryState;
-  status(): Pick<ReturnType<ReplicaContext['status']>, 'dbBytes'>;
+  >;
   readonly raft: Pick<ReplicaContext['raft'], 'role' | 'isTransferring'>;
   readonly loop: Pick<ReplicaContext['loop'], 'step'>;
 }
@@ -33,6 +29,9 @@ export interface ExpiryContext extends Pick<ReplicaContext, 'config' | 'formatSu
 const timestampIntervalMsMax = 1_000;
 const unloggedFractionMax = 1 / 60;
 
+/** Returns the revision to compact to, if a compaction is due. */
+type CompactionSource = (clusterTimeMs: Millis) => Revision | undefined;
+
 interface ProposedEntry {
   readonly index: LogIndex;
   readonly clusterTimeMs: Millis;
@@ -42,7 +41,7 @@ interface ProposedEntry {
 export class ExpiryProposer {
   private readonly context: ExpiryContext;
   private readonly clusterClock: Pick<ClusterClock, 'timeMs' | 'msSinceLoggedTimestamp' | 'nextEntryTimes'>;
-  private readonly historyDropper: Pick<HistoryDropper, 'takeRevisionToCompact'> | undefined;
+  private readonly takeRevisionToCompact: CompactionSource | undefined;
   private entryInFlight: ProposedEntry | undefined;
   /** This leader has logged a timestamp in its term. */
   private hasLoggedTime = false;
@@ -51,9 +50,9 @@ export class ExpiryProposer {
   constructor(
     context: ExpiryContext,
     clusterClock: Pick<ClusterClock, 'timeMs' | 'msSinceLoggedTimestamp' | 'nextEntryTimes'>,
-    historyDropper?: Pick<HistoryDropper, 'takeRevisionToCompact'>,
+    takeRevisionToCompact?: CompactionSource,
   ) {
-    this.historyDropper = historyDropper;
+    this.takeRevisionToCompact = takeRevisionToCompact;
     this.context = context;
     this.clusterClock = clusterClock;
   }
@@ -119,7 +118,7 @@ export class ExpiryProposer {
   }
 
   private dueExpiryCommands(): LeaderCommand[] {
-    const { stateMachine, formatSupport, formatLevel, config } = this.context;
+    const { stateMachine, formatSupport, formatLevel } = this.context;
     const { timeMs } = this.clusterClock;
     const commands: LeaderCommand[] = [];
     const { nextDeadlineMs } = stateMachine;
@@ -127,10 +126,7 @@ export class ExpiryProposer {
     if ((stateMachine.nextLeaseDeadlineMs(timeMs) ?? Infinity) <= timeMs) {
       commands.push({ kind: 'expireLeases' });
     }
-    const storeBytes = (): number => this.context.status().dbBytes;
-    const revision =
-      revisionToCompact(stateMachine, config.history, timeMs, storeBytes) ??
-      this.historyDropper?.takeRevisionToCompact(timeMs);
+    const revision = this.takeRevisionToCompact?.(timeMs);
     if (revision !== undefined) commands.push({ kind: 'compactHistory', revision });
     return commands.filter(({ kind }) => formatSupport.commandLevels[kind] <= formatLevel);
   }

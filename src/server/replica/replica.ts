@@ -5,6 +5,7 @@
 import type { NodeId, TimerHandle } from '../../base/env.js';
 import { assert } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
+import { estimateHistorySize } from '../../kv/history-size.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import type { AppliedConfiguration } from '../../kv/tables/configuration.js';
 import { tableKinds } from '../../kv/tables/index.js';
@@ -41,6 +42,7 @@ import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
 import { RaftLoop, type Leadership, type RaftOutputHandler } from './loop.js';
 import { ExpiryProposer } from './expiry.js';
+import { HistoryRetention } from './history-retention.js';
 import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
 import { VoterTimingFeed } from './voter-timing.js';
@@ -73,6 +75,7 @@ export class Replica implements RaftOutputHandler {
   private readonly voterTiming: VoterTimingFeed;
   private tickTimer: TimerHandle | undefined;
   private readonly expiryProposer: ExpiryProposer;
+  private readonly historyRetention: HistoryRetention;
   private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;
   private readonly repairCatchUp: RepairCatchUp | undefined;
@@ -111,6 +114,7 @@ export class Replica implements RaftOutputHandler {
     this.leaseGuard = new LeaderLeaseGuard(context);
     this.voterTiming = new VoterTimingFeed(context);
     this.observeTimestamps(options.recoveredState.log.recentEntries);
+    this.historyRetention = new HistoryRetention(context);
     this.historyDropper = new HistoryDropper(context);
     this.freeSpace = this.createFreeSpaceGuard();
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
@@ -134,7 +138,9 @@ export class Replica implements RaftOutputHandler {
     this.readiness = new Readiness(context, this.readBarrier);
     this.services = options.createServices(this.createHandle(firstReadId));
     this.applier = this.createApplier();
-    this.expiryProposer = new ExpiryProposer(context, this.clusterClock, this.historyDropper);
+    this.expiryProposer = new ExpiryProposer(context, this.clusterClock, (timeMs) =>
+      this.takeRevisionToCompact(timeMs),
+    );
     this.sender = this.createSnapshotSender();
     this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
@@ -342,6 +348,10 @@ export class Replica implements RaftOutputHandler {
     };
   }
 
+  private takeRevisionToCompact(timeMs: number): number | undefined {
+    return this.historyRetention.takeRevisionToCompact(timeMs) ?? this.historyDropper.takeRevisionToCompact(timeMs);
+  }
+
   private createFreeSpaceGuard(): FreeSpaceGuard {
     const { env, wal, config, store } = this.context;
     return new FreeSpaceGuard(env, wal, config, store, (need) => {
@@ -355,7 +365,8 @@ export class Replica implements RaftOutputHandler {
       isStoreBehind: () => this.writer.mustPauseApplying,
       onEntryApplied: (index, term, results) => {
         this.services.onEntryApplied(index, term, results);
-        const { configuration } = this.context.stateMachine;
+        const { configuration, clusterTimeMs } = this.context.stateMachine;
+        this.historyRetention.onEntryApplied(clusterTimeMs);
         if (configuration?.index === index) this.onMembersApplied(configuration);
       },
       onSliceApplied: (index) => {
@@ -440,8 +451,8 @@ export class Replica implements RaftOutputHandler {
       electionTimeoutMs: config.raft.electionTimeoutMsMin,
       openView: () => this.writer.openView(tablePrefixes(tableKinds)),
       durableAppliedIndex: () => stateMachine.durableAppliedIndex,
-      appliedIndex: () => stateMachine.appliedIndex,
-      matchIndexFor: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex ?? 0,
+      historySize: () => estimateHistorySize(stateMachine),
+      matchIndexFor: (peer) => raft.progress().find((progress) => progress.peer === peer)?.matchIndex,
       send: (peer, frame) => peers.sendSnapshot(peer, frame),
       onCorruption: (error) => this.context.fail(error),
       onEnded: (peer, installed) => loop.step({ kind: 'snapshotEnded', peer, installed }),

@@ -30,7 +30,8 @@ export type StorageAction =
 interface PendingCall {
   readonly action: StorageAction;
   readonly target: string;
-  readonly startedMs: Millis;
+  /** When the call, or its current step, began. */
+  startedMs: Millis;
   isReported: boolean;
 }
 
@@ -44,7 +45,7 @@ export interface UnfinishedCall {
 export type StorageCallTimer = Pick<StorageCalls, 'time' | 'timeBlocking'>;
 
 export const untimedCalls: StorageCallTimer = {
-  time: (_action, _target, start, done) => start(done),
+  time: (_action, _target, start, done) => start(done, () => undefined),
   timeBlocking: (_action, _target, run) => run(),
 };
 
@@ -61,19 +62,25 @@ export class StorageCalls {
     this.options = options;
   }
 
-  /** Starts an asynchronous call, which ends when it calls back or throws. */
+  /**
+   * Starts an asynchronous call, which ends when it calls back or throws. A call whose work grows with the data calls
+   * `onProgress` after each step, and is hung only if one step takes too long.
+   */
   time<Results extends unknown[]>(
     action: StorageAction,
     target: string,
-    start: (done: (...results: Results) => void) => void,
+    start: (done: (...results: Results) => void, onProgress: () => void) => void,
     done: (...results: Results) => void,
   ): void {
     const call = this.register(action, target);
     try {
-      start((...results) => {
-        this.finish(call);
-        done(...results);
-      });
+      start(
+        (...results) => {
+          this.finish(call);
+          done(...results);
+        },
+        () => this.beginNextStep(call),
+      );
     } catch (error) {
       this.finish(call);
       throw error;
@@ -128,6 +135,15 @@ export class StorageCalls {
     this.pendingCalls.add(call);
     this.armTimer(this.options.hungAfterMs);
     return call;
+  }
+
+  private beginNextStep(call: PendingCall): void {
+    if (!this.pendingCalls.has(call)) return;
+    this.finish(call);
+    call.startedMs = this.options.clock.nowMs();
+    call.isReported = false;
+    this.pendingCalls.add(call);
+    this.armTimer(this.options.hungAfterMs);
   }
 
   private finish(call: PendingCall): void {

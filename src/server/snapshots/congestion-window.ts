@@ -44,6 +44,10 @@ export class CongestionWindow {
     this.roundTripMsMin = options.roundTripMs;
   }
 
+  get sizeBytes(): number {
+    return Math.ceil(this.windowBytes);
+  }
+
   /** Whether another chunk may be sent. The last one may exceed the window. */
   get isOpen(): boolean {
     return this.inFlightBytes < this.windowBytes;

@@ -1,8 +1,7 @@
 // Sends one snapshot to one peer. The snapshot is read from a view: the store as of one applied index. The
 // sender offers the snapshot, and the peer responds with a cursor that marks the history it already has. The
 // sender then sends the history after that cursor, the history written meanwhile, the tables (such as
-// sessions), and last the record that holds the applied index. Under write load it pauses for nearly half of
-// the time, so that writes keep going.
+// sessions), and last the record that holds the applied index. It reads ahead by about one congestion window.
 //
 // Two windows limit the unacknowledged chunks: the receiver's memory (receive-window.ts) and the link's capacity
 // (congestion-window.ts). If the store advances far beyond the view being sent, the sender switches to a newer
@@ -11,6 +10,7 @@
 
 import type { Clock, Millis, NodeId, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { HistorySize } from '../../kv/history-size.js';
 import { parseHistoryKey, type HistoryPosition } from '../../kv/records/schema.js';
 import { SnapshotReader, type StoreViewMetadata } from '../../kv/snapshot/reader.js';
 import { totalRecordBytes, type StoreRecord, type StoreView } from '../../kv/store.js';
@@ -19,6 +19,7 @@ import type { SnapshotCursor, SnapshotPart, SnapshotResult, SnapshotFrame } from
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import { CongestionWindow } from './congestion-window.js';
 import { ReceiveWindow } from './receive-window.js';
+import type { InterruptedTransfer } from './resume-pins.js';
 
 /**
  * Bytes of keys and values per chunk, which keeps the frame under 256 KiB. A single larger record is allowed.
@@ -34,12 +35,8 @@ const stallTimeoutMs = 10_000;
 const retryMs = 100;
 /** The retry delay when the link's buffer is full. A fast link must not run empty meanwhile. */
 const chunkRetryMs = 10;
-/**
- * Under write load, the sender pauses after each page for this fraction of the time that reading the page
- * took, but at most `pauseMsMax`.
- */
-const pauseToReadTimeRatio = 0.75;
-const pauseMsMax: Millis = 100;
+/** The transfer's speed is compared with that of the writers over this long. */
+const speedCheckIntervalMs: Millis = 10_000;
 /**
  * The limit on views per snapshot. If more are needed, writes are nearly as fast as the transfer and a newer
  * view gains little.
@@ -61,8 +58,13 @@ export interface OutgoingSnapshotOptions {
   openView(): StoreView;
   /** The store's durable index. A view opened now is at this index or later. */
   durableAppliedIndex(): number;
-  /** Used to detect write load. */
-  appliedIndex(): number;
+  historySize(): HistorySize;
+  /** The `historyId` of an interrupted transfer to this peer, if its view is still open. */
+  interruptedHistoryId(): number | undefined;
+  /** Hands over the open view of a transfer that was interrupted after it had made progress. */
+  onInterrupted(transfer: InterruptedTransfer): void;
+  /** History grows at least as fast as it is sent. */
+  onOutpaced(sentBytesPerSecond: number, writtenBytesPerSecond: number): void;
   send(frame: SnapshotFrame): boolean;
   /** Called after `onEnded` if the local store is corrupt. */
   onCorruption(error: Error): void;
@@ -103,9 +105,13 @@ export class OutgoingSnapshot {
   private receiveWindow = new ReceiveWindow(0);
   /** `undefined` for a receiver that announces no window, which gets two full chunks at a time. */
   private congestionWindow: CongestionWindow | undefined;
-  private isReadingChunk = false;
-  /** The applied index when the last page was read. */
-  private appliedIndexAtLastRead = 0;
+  private isReadingPage = false;
+  private isSwitchingView = false;
+  private historyId: number;
+  /** Later compactions remove nothing from this snapshot. */
+  private readonly compactedBytes: number;
+  private lastSpeedCheck:
+    { readonly atMs: Millis; readonly sentBytes: number; readonly writtenBytes: number } | undefined;
   private stallTimer: TimerHandle | undefined;
   /** Nothing is sent while this timer runs. */
   private pauseTimer: TimerHandle | undefined;
@@ -114,6 +120,8 @@ export class OutgoingSnapshot {
   constructor(options: OutgoingSnapshotOptions) {
     this.options = options;
     this.transferId = options.transferId;
+    this.historyId = options.transferId;
+    this.compactedBytes = options.historySize().compactedBytes;
   }
 
   /** Entries after this index must stay in the log, because the peer resumes replication there. */
@@ -133,7 +141,20 @@ export class OutgoingSnapshot {
 
   start(): void {
     this.resetStallTimer();
-    this.openNewView(() => this.sendOffer());
+    this.openNewView(() => {
+      this.historyId = this.options.interruptedHistoryId() ?? this.transferId;
+      this.sendOffer();
+    });
+  }
+
+  /** Like `cancel`, for a transfer that may resume. */
+  interrupt(): void {
+    const { reader, viewIndex: index, historyId } = this;
+    if (reader !== undefined && this.chunksAcknowledged > 0) {
+      this.reader = undefined;
+      this.options.onInterrupted({ view: reader.view, index, historyId });
+    }
+    this.cancel();
   }
 
   /** Stops without calling `onEnded`. */
@@ -179,8 +200,21 @@ export class OutgoingSnapshot {
     this.receiveWindow.onAcknowledged();
     this.congestionWindow?.onAcknowledged(this.options.clock.nowMs());
     this.resetStallTimer();
+    this.checkSpeed();
     if (isEnd) this.end({ isInstalled: true, isRejected: false, isUnreadable: false, reason: '' });
     else this.sendChunks();
+  }
+
+  private checkSpeed(): void {
+    const { lastSpeedCheck: last, sentBytes } = this;
+    const atMs = this.options.clock.nowMs();
+    if (last !== undefined && atMs - last.atMs < speedCheckIntervalMs) return;
+    const { writtenBytes } = this.options.historySize();
+    this.lastSpeedCheck = { atMs, sentBytes, writtenBytes };
+    if (last === undefined) return;
+    const perSecond = (bytes: number): number => Math.round((1_000 * bytes) / (atMs - last.atMs));
+    const [sent, written] = [sentBytes - last.sentBytes, writtenBytes - last.writtenBytes];
+    if (written > 0 && written >= sent) this.options.onOutpaced(perSecond(sent), perSecond(written));
   }
 
   private sendOffer(): void {
@@ -199,6 +233,7 @@ export class OutgoingSnapshot {
       formatLevel,
       removalBegun: startedThroughRevision === 0 ? undefined : startedThroughRevision,
       removalDone: startedThroughRevision === 0 ? undefined : doneThroughRevision,
+      historyId: this.historyId,
     });
     if (!isSent) this.retryLater(() => this.sendOffer());
   }
@@ -229,9 +264,14 @@ export class OutgoingSnapshot {
     }
   }
 
-  /** Fills the window, and prepares one more chunk. */
   private sendChunks(): void {
-    while (this.state === 'sending' && !this.isReadingChunk && this.pauseTimer === undefined) {
+    this.fillWindow();
+    if (this.state === 'sending' && this.reader?.shouldReadAhead === true) this.readPage(this.reader);
+  }
+
+  /** Fills the window, and prepares one more chunk. */
+  private fillWindow(): void {
+    while (this.state === 'sending' && !this.isSwitchingView && this.pauseTimer === undefined) {
       if (this.nextChunk === undefined && !this.prepareChunk()) return;
       if (this.congestionWindow?.isOpen === false || !this.receiveWindow.fits(this.nextChunk ?? [])) return;
       if (!this.sendPreparedChunk()) return;
@@ -245,10 +285,14 @@ export class OutgoingSnapshot {
   private prepareChunk(): boolean {
     const { reader } = this;
     if (reader === undefined || this.part === 'end') return false;
-    if (this.congestionWindow !== undefined) reader.resizeChunks(this.congestionWindow.chunkBytes);
+    if (this.congestionWindow !== undefined) {
+      reader.resizeChunks(this.congestionWindow.chunkBytes);
+      // The receiver's window reflects the memory budget, which members usually share.
+      reader.setReadAhead(Math.min(this.congestionWindow.sizeBytes, Math.floor(this.receiveWindow.windowBytes / 4)));
+    }
     const taken = reader.takeChunk();
     if (taken === 'fill') {
-      this.readNextChunk(reader);
+      this.readPage(reader);
       return false;
     }
     if (taken !== 'end') {
@@ -284,7 +328,10 @@ export class OutgoingSnapshot {
     const { transferId, part } = this;
     const sequence = this.chunksSent + 1;
     const hash = hashChunk(part, sequence, records);
-    if (!this.options.send({ kind: 'snapshotChunk', sendingId: transferId, sequence, part, records, hash })) {
+    const totalBytes = Math.max(0, this.options.historySize().writtenBytes - this.compactedBytes);
+    if (
+      !this.options.send({ kind: 'snapshotChunk', sendingId: transferId, sequence, part, records, hash, totalBytes })
+    ) {
       this.pauseFor(chunkRetryMs, () => this.sendChunks());
       return false;
     }
@@ -297,26 +344,16 @@ export class OutgoingSnapshot {
     return true;
   }
 
-  private readNextChunk(reader: SnapshotReader): void {
-    const { clock } = this.options;
-    const startedMs = clock.nowMs();
-    this.isReadingChunk = true;
+  private readPage(reader: SnapshotReader): void {
+    if (this.isReadingPage) return;
+    this.isReadingPage = true;
     reader.fillBuffer((error) => {
-      this.isReadingChunk = false;
+      this.isReadingPage = false;
       if (this.state === 'done') return;
       if (error !== undefined) return this.failRead(error);
       this.resetStallTimer();
-      this.pauseAfterRead(clock.nowMs() - startedMs);
       this.sendChunks();
     });
-  }
-
-  /** Pauses if entries were applied since the last page. */
-  private pauseAfterRead(readingMs: Millis): void {
-    const index = this.options.appliedIndex();
-    const pauseMs = index > this.appliedIndexAtLastRead ? Math.min(pauseToReadTimeRatio * readingMs, pauseMsMax) : 0;
-    this.appliedIndexAtLastRead = index;
-    if (pauseMs > 0) this.pauseFor(pauseMs, () => this.sendChunks());
   }
 
   /**
@@ -324,10 +361,10 @@ export class OutgoingSnapshot {
    * rest.
    */
   private continueOnNewView(): void {
-    this.isReadingChunk = true;
+    this.isSwitchingView = true;
     const { reader } = this;
     const resume = (): void => {
-      this.isReadingChunk = false;
+      this.isSwitchingView = false;
       if (this.reader !== reader) this.reader?.beginHistory(this.position);
       this.sendChunks();
     };
@@ -412,7 +449,8 @@ export class OutgoingSnapshot {
 
   private end(outcome: SendOutcome): void {
     if (this.state === 'done') return;
-    this.cancel();
+    if (outcome.isInstalled || outcome.isUnreadable) this.cancel();
+    else this.interrupt();
     this.options.onEnded(outcome);
   }
 }

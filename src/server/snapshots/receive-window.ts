@@ -23,7 +23,7 @@ export function receiveWindowBytes(entryCacheBytesMax: number): number {
 
 /** The unacknowledged chunks of one transfer. */
 export class ReceiveWindow {
-  private readonly windowBytes: number;
+  readonly windowBytes: number;
   /** The memory that each unacknowledged chunk takes at the receiver, oldest first. */
   private readonly chunkBytes: number[] = [];
   private usedBytes = 0;

@@ -6,6 +6,7 @@
 import { assertNever, assertDefined } from '../../base/assert.js';
 import type { Clock, DoneCallback, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { ProgressMeter, type ProgressEstimate } from '../../base/progress-meter.js';
 import type { FormatSupport } from '../../kv/format-level.js';
 import type { CompletedSnapshot, SnapshotWriter } from '../../kv/snapshot/writer.js';
 import { totalRecordBytes, type StoreOperation, type StoreManager } from '../../kv/store.js';
@@ -15,6 +16,7 @@ import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
 import { ReceiveWindow } from './receive-window.js';
+import { resumeTimeoutMs } from './resume-pins.js';
 import { StagingStore } from './staging-store.js';
 
 /** A closed store that holds the complete state at an index. */
@@ -47,8 +49,7 @@ export interface SnapshotReceiverOptions {
   onStaged(snapshot: StagedSnapshot, released: () => void): void;
 }
 
-/** A staging store that receives nothing for this long is removed. */
-const idleTimeoutMs: Millis = 600_000;
+const progressIntervalMs: Millis = 5_000;
 const checkIntervalMs: Millis = 10_000;
 const noSpaceMessage = 'the disk is nearly full';
 /**
@@ -74,6 +75,9 @@ interface IncomingSnapshot {
   readonly window: ReceiveWindow;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queuedChunks: SnapshotChunk[];
+  readonly meter: ProgressMeter;
+  progress: ProgressEstimate | undefined;
+  progressReportedMs: Millis;
 }
 
 export class SnapshotReceiver {
@@ -94,6 +98,8 @@ export class SnapshotReceiver {
   stagedCount = 0;
   failedCount = 0;
   private writtenBytes = 0;
+  /** About how much the staging store holds, including what earlier transfers have written. */
+  private stagedBytes = 0;
 
   constructor(options: SnapshotReceiverOptions) {
     this.options = options;
@@ -105,6 +111,11 @@ export class SnapshotReceiver {
   /** Bytes of keys and values made durable since this receiver was created. */
   get bytesWritten(): number {
     return this.writtenBytes;
+  }
+
+  /** `undefined` unless a snapshot is arriving from a release that announces its size. */
+  get progress(): ProgressEstimate | undefined {
+    return this.incoming?.progress;
   }
 
   /** Bytes of keys and values received but not durable yet. */
@@ -160,7 +171,18 @@ export class SnapshotReceiver {
     this.startedCount++;
     this.lastNeededOffer = offer;
     const window = new ReceiveWindow(this.options.windowBytes);
-    this.incoming = { peer, offer, isReady: false, nextSequence: 1, ackedSequence: 0, window, queuedChunks: [] };
+    this.incoming = {
+      peer,
+      offer,
+      isReady: false,
+      nextSequence: 1,
+      ackedSequence: 0,
+      window,
+      queuedChunks: [],
+      meter: new ProgressMeter(),
+      progress: undefined,
+      progressReportedMs: this.lastActivityMs,
+    };
     this.options.report({ kind: 'snapshotOffered', peer, sendingId, index: appliedIndex });
   }
 
@@ -218,7 +240,9 @@ export class SnapshotReceiver {
 
   private prepareStagingStore(incoming: IncomingSnapshot): void {
     const { removalBegun: startedThroughRevision = 0, removalDone: doneThroughRevision = 0 } = incoming.offer;
-    this.staging.prepare({ startedThroughRevision, doneThroughRevision }, (error) => {
+    const { historyId } = incoming.offer;
+    const sourceId = historyId === undefined ? undefined : `${incoming.peer} ${historyId}`;
+    this.staging.prepare({ startedThroughRevision, doneThroughRevision }, sourceId, (error) => {
       const { writer } = this.staging;
       if (writer === undefined) {
         this.onStoreFailure(error ?? new KvorumError('DISK', 'the staging store cannot be prepared'));
@@ -226,6 +250,8 @@ export class SnapshotReceiver {
         const { sendingId } = incoming.offer;
         const { windowBytes } = this.options;
         incoming.isReady = true;
+        if (writer.position.revision === 0) this.stagedBytes = 0;
+        else this.stagedBytes ||= this.staging.bytesOnDisk;
         this.options.send(incoming.peer, { kind: 'snapshotCursor', sendingId, ...writer.position, windowBytes });
       }
       this.processNext();
@@ -254,11 +280,24 @@ export class SnapshotReceiver {
         this.onStoreFailure(error);
       } else {
         incoming.queuedChunks.splice(0, chunks.length);
-        for (const { records } of chunks) this.writtenBytes += totalRecordBytes(records);
+        this.countWritten(incoming, chunks);
         if (this.incoming === incoming) this.onWritten(incoming, taken.end);
       }
       this.processNext();
     });
+  }
+
+  private countWritten(incoming: IncomingSnapshot, chunks: readonly SnapshotChunk[]): void {
+    const bytes = chunks.reduce((sum, { records }) => sum + totalRecordBytes(records), 0);
+    this.writtenBytes += bytes;
+    this.stagedBytes += bytes;
+    const totalBytes = chunks.at(-1)?.totalBytes;
+    if (totalBytes === undefined) return;
+    const nowMs = this.options.clock.nowMs();
+    incoming.progress = incoming.meter.update(this.stagedBytes, totalBytes, nowMs);
+    if (nowMs - incoming.progressReportedMs < progressIntervalMs) return;
+    incoming.progressReportedMs = nowMs;
+    this.options.report({ kind: 'snapshotProgress', peer: incoming.peer, ...incoming.progress });
   }
 
   private onWritten(incoming: IncomingSnapshot, end: CompletedSnapshot | undefined): void {
@@ -361,7 +400,7 @@ export class SnapshotReceiver {
       this.armCleanupTimer();
       if (this.isInstalling || this.pendingCleanup !== undefined || this.staging.isBusy) return;
       const { lastNeededOffer } = this;
-      const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= idleTimeoutMs;
+      const isIdle = this.options.clock.nowMs() - this.lastActivityMs >= resumeTimeoutMs;
       if (isIdle) this.removeUnusedStaging('idle');
       else if (
         lastNeededOffer !== undefined &&

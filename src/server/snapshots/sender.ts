@@ -5,10 +5,12 @@
 import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { Clock, Millis, NodeId, EventReporter, TimerHandle, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { HistorySize } from '../../kv/history-size.js';
 import type { StoreView } from '../../kv/store.js';
 import type { SnapshotCursor, SnapshotResult, SnapshotFrame } from '../../wire/snapshots/frames.js';
 import type { NodeEvent } from '../events.js';
 import { chunkBytesDefault, OutgoingSnapshot, type SendOutcome } from './outgoing.js';
+import { ResumePins } from './resume-pins.js';
 
 export interface SnapshotSenderOptions {
   readonly clock: Clock;
@@ -29,10 +31,9 @@ export interface SnapshotSenderOptions {
   openView(): StoreView;
   /** The store's durable index. A view opened now is at this index or later. */
   durableAppliedIndex(): number;
-  /** Used to detect write load. */
-  appliedIndex(): number;
-  /** The peer's match index, or 0 if this node is not the leader. */
-  matchIndexFor(peer: NodeId): number;
+  historySize(): HistorySize;
+  /** The peer's match index; `undefined` if it is not a member, or this node is not the leader. */
+  matchIndexFor(peer: NodeId): number | undefined;
   send(peer: NodeId, frame: SnapshotFrame): boolean;
   /** The local store is corrupt, and the node must stop. */
   onCorruption(error: Error): void;
@@ -68,6 +69,7 @@ export class SnapshotSender {
   private readonly backoffTimers = new Map<NodeId, TimerHandle>();
   /** Peers that have received the snapshot but not yet the entries after it. */
   private readonly catchingUpPeers = new Map<NodeId, { readonly index: number; readonly untilMs: Millis }>();
+  private readonly resumePins: ResumePins;
   /** The local read errors since a snapshot was last installed. */
   private readErrorCount = 0;
   private nextTransferId: number;
@@ -83,6 +85,11 @@ export class SnapshotSender {
   constructor(options: SnapshotSenderOptions) {
     this.options = options;
     this.nextTransferId = options.firstTransferId;
+    this.resumePins = new ResumePins({
+      clock: options.clock,
+      timers: options.timers,
+      isPeerBehind: (peer, index) => this.isPeerBehind(peer, index),
+    });
   }
 
   /** Bytes of keys and values sent since this sender was created. */
@@ -108,7 +115,7 @@ export class SnapshotSender {
     for (const outgoing of this.transfers.values()) pin(outgoing.pinnedIndex);
     const nowMs = this.options.clock.nowMs();
     for (const [peer, { index, untilMs }] of this.catchingUpPeers) {
-      if (nowMs >= untilMs || this.options.matchIndexFor(peer) >= index) this.catchingUpPeers.delete(peer);
+      if (nowMs >= untilMs || !this.isPeerBehind(peer, index)) this.catchingUpPeers.delete(peer);
       else pin(index);
     }
     return pinned;
@@ -169,6 +176,11 @@ export class SnapshotSender {
     for (const peer of [...this.transfers.keys(), ...this.waitingPeers, ...this.backoffTimers.keys()])
       this.cancelTransfer(peer);
     this.catchingUpPeers.clear();
+    this.resumePins.releaseAll();
+  }
+
+  private isPeerBehind(peer: NodeId, index: number): boolean {
+    return (this.options.matchIndexFor(peer) ?? index) < index;
   }
 
   private isInProgress(peer: NodeId): boolean {
@@ -196,7 +208,11 @@ export class SnapshotSender {
       queueDelayMsMax: queueDelayFraction * this.options.electionTimeoutMs,
       openView: () => this.openView(),
       durableAppliedIndex: () => this.options.durableAppliedIndex(),
-      appliedIndex: () => this.options.appliedIndex(),
+      historySize: () => this.options.historySize(),
+      interruptedHistoryId: () => this.resumePins.historyIdFor(peer),
+      onInterrupted: (transfer) => this.resumePins.add(peer, transfer),
+      onOutpaced: (sentBytesPerSecond, writtenBytesPerSecond) =>
+        this.options.report({ kind: 'snapshotOutpaced', peer, sentBytesPerSecond, writtenBytesPerSecond }),
       send: (frame) => this.options.send(peer, frame),
       onCorruption: (error) => this.options.onCorruption(error),
       onEnded: (outcome) => this.onEnded(peer, outgoing, outcome),
@@ -220,6 +236,7 @@ export class SnapshotSender {
     this.cancelTransfer(peer);
     if (outcome.isInstalled) {
       this.installedCount++;
+      this.resumePins.release(peer);
       this.catchingUpPeers.set(peer, { index: pinnedIndex, untilMs: clock.nowMs() + pinAfterTransferMs });
       report({ kind: 'snapshotDelivered', peer, sendingId: transferId, index: pinnedIndex, bytesSent });
     } else {
@@ -250,6 +267,7 @@ export class SnapshotSender {
     if (!this.isInProgress(peer)) return false;
     const outgoing = this.transfers.get(peer);
     if (outgoing !== undefined) {
+      outgoing.interrupt();
       this.failedCount++;
       const { transferId, bytesSent } = outgoing;
       const reason = 'the link is down';

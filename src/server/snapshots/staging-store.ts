@@ -22,6 +22,8 @@ export class StagingStore {
   private openStore: { readonly name: string; readonly store: ClosableStore } | undefined;
   private preparedWriter: SnapshotWriter | undefined;
   private busy = false;
+  /** The source for which the open store was last prepared. */
+  private sourceId: string | undefined;
 
   /** `currentName` names the store to open next, or to remove if none is open. */
   constructor(stores: StoreManager, formatSupport: FormatSupport, currentName: () => string) {
@@ -34,6 +36,11 @@ export class StagingStore {
     return this.busy;
   }
 
+  /** The size of the open store's files when last measured. */
+  get bytesOnDisk(): number {
+    return this.openStore?.store.bytesOnDisk() ?? 0;
+  }
+
   /** The writer from the last `prepare`. `undefined` before that, and after the store is closed. */
   get writer(): SnapshotWriter | undefined {
     return this.preparedWriter;
@@ -41,17 +48,20 @@ export class StagingStore {
 
   /**
    * Opens the store if needed, and prepares it for a snapshot with the given garbage collection progress. Existing
-   * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error.
+   * contents that do not match that state are discarded. Fails with `CORRUPT` or a store error. Two snapshots with the
+   * same `sourceId` come from one store, which has removed no history between them.
    */
-  prepare(gcProgress: GcProgress, done: DoneCallback): void {
+  prepare(gcProgress: GcProgress, sourceId: string | undefined, done: DoneCallback): void {
+    const isSameHistory = this.preparedWriter !== undefined && sourceId !== undefined && sourceId === this.sourceId;
+    this.sourceId = sourceId;
     this.preparedWriter = undefined;
     const finish = this.beginOperation((error) => {
       if (error !== undefined || this.preparedWriter !== undefined) return done(error);
-      this.remove((failure) => (failure === undefined ? this.prepare(gcProgress, done) : done(failure)));
+      this.remove((failure) => (failure === undefined ? this.prepare(gcProgress, sourceId, done) : done(failure)));
     });
     this.open((error, store) => {
       if (store === undefined) return finish(error);
-      const plan = { gcProgress, formatSupport: this.formatSupport, tableKinds };
+      const plan = { gcProgress, isSameHistory, formatSupport: this.formatSupport, tableKinds };
       prepareStaging(store, plan, (failure, writer) => {
         this.preparedWriter = writer;
         finish(failure);

@@ -2,6 +2,7 @@
 // display only: no decision may depend on them.
 
 import type { EventReporter, Timers } from '../../base/env.js';
+import type { ProgressEstimate } from '../../base/progress-meter.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import type { Raft } from '../../raft/raft.js';
 
@@ -16,6 +17,8 @@ export interface SnapshotStats {
   /** Bytes of keys and values sent in all snapshots, finished or not, and bytes received and made durable. */
   readonly bytesSent: number;
   readonly bytesReceived: number;
+  /** Of the snapshot that is arriving. */
+  readonly progress?: ProgressEstimate | undefined;
 }
 
 type CatchUpState = Pick<Raft, 'isCatchingUp' | 'leaderId' | 'appliedIndex' | 'lastIndex'>;
@@ -28,7 +31,7 @@ type SentStats = Pick<SnapshotStats, 'bytesSent'>;
 export interface SnapshotStatsSource {
   readonly earlierSnapshotStats: SentStats;
   readonly replica: { readonly sender: { readonly bytesSent: number } };
-  readonly installer: { readonly receiver: { readonly bytesWritten: number } };
+  readonly installer: { readonly receiver: { readonly bytesWritten: number } & Pick<SnapshotStats, 'progress'> };
 }
 
 /** The bytes sent by this process, including the running replica. Zero before the first replica. */
@@ -42,6 +45,7 @@ export function collectSnapshotStats(source: SnapshotStatsSource | undefined): S
   return {
     ...totalSentStats(source),
     bytesReceived: source?.installer.receiver.bytesWritten ?? 0,
+    progress: source?.installer.receiver.progress,
   };
 }
 

@@ -37,8 +37,9 @@ export async function findStoreCorruption(
   directory: string,
   dataBytesMax = Infinity,
   descriptors: DescriptorReserve = new DescriptorReserve(),
+  onStepDone?: () => void,
 ): Promise<string | undefined> {
-  const retry: Retry = (step) => descriptors.retryAsync('check the store', step);
+  const retry: Retry = (step) => descriptors.retryAsync('check the store', step).finally(onStepDone);
   const names = await retry(() => listFiles(directory));
   if (!names.some((name) => /^(CURRENT|\d+\.(log|ldb|sst))$/.test(name))) return undefined;
   const manifest = await retry(() => readManifest(directory));

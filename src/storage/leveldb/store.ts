@@ -71,6 +71,8 @@ export interface LevelStoreOptions {
   readonly descriptors?: DescriptorReserve;
   /** The number of tables to keep open. Default `openFilesMax`. */
   readonly filesMax?: number;
+  /** Called after each step of the check that precedes the opening. */
+  readonly onProgress?: (() => void) | undefined;
 }
 
 /** One value for each of a store's two databases. */
@@ -112,12 +114,12 @@ const sizeMeasureIntervalMs = 5_000;
  * process has it open, `CORRUPT` for corruption, and `DISK` otherwise.
  */
 export async function openLevelStore(directory: string, options: LevelStoreOptions = {}): Promise<LevelStore> {
-  const { descriptors = new DescriptorReserve(), filesMax = openFilesMax } = options;
+  const { descriptors = new DescriptorReserve(), filesMax = openFilesMax, onProgress } = options;
   let databases: OpenedDatabases;
   try {
     const corruption =
-      (await findStoreCorruption(directory, Infinity, descriptors)) ??
-      (await findHistoryCorruption(directory, descriptors));
+      (await findStoreCorruption(directory, Infinity, descriptors, onProgress)) ??
+      (await findHistoryCorruption(directory, descriptors, onProgress));
     if (corruption !== undefined) throw corruptStoreError(directory, corruption, undefined);
     const open = (): Promise<OpenedDatabases> => openDatabases(directory, filesMax, descriptors);
     databases = await descriptors.retryAsync(`open the store ${basename(directory)}`, open);
@@ -166,11 +168,15 @@ async function openDatabases(
   }
 }
 
-async function findHistoryCorruption(directory: string, descriptors: DescriptorReserve): Promise<string | undefined> {
+async function findHistoryCorruption(
+  directory: string,
+  descriptors: DescriptorReserve,
+  onProgress: LevelStoreOptions['onProgress'],
+): Promise<string | undefined> {
   const historyDirectory = join(directory, historySubdirectory);
   const hasMain = existsSync(join(directory, 'CURRENT'));
   if (hasMain && !existsSync(historyDirectory)) return `its directory ${historySubdirectory} is missing`;
-  const corruption = await findStoreCorruption(historyDirectory, historyCheckBytesMax, descriptors);
+  const corruption = await findStoreCorruption(historyDirectory, historyCheckBytesMax, descriptors, onProgress);
   return corruption === undefined ? undefined : `in ${historySubdirectory}, ${corruption}`;
 }
 

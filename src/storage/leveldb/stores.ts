@@ -49,10 +49,18 @@ export class LevelStoreManager implements StoreManager {
     this.syncDirectory = options.syncDirectory ?? syncDirectoryAt;
   }
 
-  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
+  open(
+    name: string,
+    done: (error: Error | undefined, store: ClosableStore | undefined) => void,
+    onProgress?: () => void,
+  ): void {
     // A store of the same name that is still closing holds the directory lock.
     const closing = [...this.trackedStores].filter((other) => other.name === name).map((other) => other.closePromise);
-    const opened: TrackedStore = { name, openPromise: this.openDurably(name, closing), closePromise: undefined };
+    const opened: TrackedStore = {
+      name,
+      openPromise: this.openDurably(name, closing, onProgress),
+      closePromise: undefined,
+    };
     this.trackedStores.add(opened);
     opened.openPromise.then(
       (store) => setImmediate(done, undefined, this.trackStore(opened, store)),
@@ -111,12 +119,20 @@ export class LevelStoreManager implements StoreManager {
     return opened.closePromise;
   }
 
-  private async openDurably(name: string, closing: readonly (Promise<void> | undefined)[]): Promise<LevelStore> {
+  private async openDurably(
+    name: string,
+    closing: readonly (Promise<void> | undefined)[],
+    onProgress: (() => void) | undefined,
+  ): Promise<LevelStore> {
     // Ignore close errors. LevelDB reports it if the directory is still locked.
     await Promise.allSettled(closing);
     const directory = join(this.dataDirectory, name);
     const isNew = !existsSync(directory);
-    const store = await openLevelStore(directory, { descriptors: this.descriptors, filesMax: this.filesMax });
+    const store = await openLevelStore(directory, {
+      descriptors: this.descriptors,
+      filesMax: this.filesMax,
+      onProgress,
+    });
     try {
       if (isNew) await this.syncDataDirectory();
     } catch (error) {

@@ -56,6 +56,8 @@ const peerHelloFrame = defineHelloFrame(
     exchangesConditions: optional(boolean),
     /** The sender accepts a `snapshotCursor` with `windowBytes`. */
     acceptsSnapshotWindow: optional(boolean),
+    /** The sender accepts a `snapshotOffer` with `historyId`, and a `snapshotChunk` with `totalBytes`. */
+    acceptsSnapshotProgress: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;

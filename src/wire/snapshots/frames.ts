@@ -14,7 +14,7 @@ import {
   enumField,
 } from '../fields.js';
 import type { RowCodec } from '../fields.js';
-import { defineFrame, extendFrame, type FrameValue, type FrameTable } from '../frame.js';
+import { defineFrame, extendFrame, extendFrameTwice, type FrameValue, type FrameTable } from '../frame.js';
 import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 
 /**
@@ -24,7 +24,7 @@ import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 const transferIdField = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
-const snapshotOffer = extendFrame(
+const snapshotOffer = extendFrameTwice(
   defineFrame(30, 'snapshotOffer', {
     sendingId: transferIdField,
     /**
@@ -43,6 +43,13 @@ const snapshotOffer = extendFrame(
     /** The progress of history garbage collection in the offered state; absent if nothing was removed. */
     removalBegun: count,
     removalDone: count,
+  },
+  {
+    /**
+     * Two offers of one sender have the same id if it has removed no history between them. Sent only to a member whose
+     * hello has `acceptsSnapshotProgress`.
+     */
+    historyId: transferIdField,
   },
 );
 export type SnapshotOffer = FrameValue<typeof snapshotOffer>;
@@ -75,18 +82,24 @@ const storeRecordRow: RowCodec<StoreRecord> = defineRow('records', {
   value: bytes(wireLimits.chunkValueBytesMax),
 });
 
-const snapshotChunk = defineFrame(32, 'snapshotChunk', {
-  sendingId: transferIdField,
-  /** Starts at 1 and increases by one with each chunk. */
-  sequence: positiveUint,
-  part: enumField<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
-  /**
-   * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
-   */
-  records: rowListField(storeRecordRow, wireLimits.chunkRecordsMax),
-  /** `hashChunk` of the fields above. */
-  hash: hex(fieldLimits.hashDigits),
-});
+const snapshotChunk = extendFrame(
+  defineFrame(32, 'snapshotChunk', {
+    sendingId: transferIdField,
+    /** Starts at 1 and increases by one with each chunk. */
+    sequence: positiveUint,
+    part: enumField<SnapshotPart>({ history: 0, tables: 1, end: 2 }),
+    /**
+     * Raw records of the sender's store, ascending. About 200 KiB at most, unless a single record is larger.
+     */
+    records: rowListField(storeRecordRow, wireLimits.chunkRecordsMax),
+    /** `hashChunk` of the fields above. */
+    hash: hex(fieldLimits.hashDigits),
+  }),
+  {
+    /** The estimated size of the whole snapshot, which grows with writes. Sent only where `historyId` is. */
+    totalBytes: count,
+  },
+);
 export type SnapshotChunk = FrameValue<typeof snapshotChunk>;
 
 /**
