@@ -23,6 +23,7 @@ jobs:
           - long
           - endurance
           - seeds
+          - new-seeds
           - mutants
           - package-managers node-20 node-22 node-24 node-26
     steps:
@@ -33,3 +34,10 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: .ci/release ${{ matrix.stages }}
+      - name: Keep the plans of failed simulations
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: failed plans of ${{ matrix.stages }}, attempt ${{ github.run_attempt }}
+          path: kvorum-sim
+          if-no-files-found: ignore

@@ -1,0 +1,75 @@
+// The record of `.ci/release`, in a temporary repository whose stages only run a command from the environment.
+
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { root } from './doc-examples.js';
+import { cleanUpAll, temporaryDirectory } from './processes.js';
+
+const script = `source .ci/stages.sh
+source .ci/results.sh
+stages=(first second)
+use_node() { :; }
+ensure_built() { :; }
+stage_first() { :; }
+stage_second() { eval "$SECOND"; }
+run_and_record "$@"`;
+const commitCommand = 'git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m change';
+
+let cwd: string;
+/** Without the developer's settings and variables, which could point git at another repository. */
+const environment = () => ({ PATH: process.env['PATH'], HOME: cwd });
+const shell = (command: string): unknown => execFileSync('bash', ['-c', command], { cwd, env: environment() });
+
+beforeEach(() => {
+  cwd = temporaryDirectory();
+  for (const path of ['.ci', '.gitignore', 'package.json', 'scripts/summarize-ci.js'])
+    cpSync(join(root, path), join(cwd, path), { recursive: true });
+  shell(`git init -q -b main && git add . && ${commitCommand}`);
+});
+afterEach(cleanUpAll);
+
+function release(args: string[] = [], secondStage = 'true') {
+  const env = { ...environment(), SECOND: secondStage };
+  const { status, stdout } = spawnSync('bash', ['-c', script, 'release', ...args], { cwd, env, encoding: 'utf8' });
+  const ran = [...stdout.matchAll(/^== stage (.+)$/gm)].map(([, name]) => name);
+  const pending = [...stdout.matchAll(/ passed on commit \w+(?:: (.+))?$/gm)].at(-1)?.[1];
+  return { status, ran, pending };
+}
+
+test.each([
+  ['failed', 'false'],
+  ['was interrupted', 'kill -TERM $$'],
+])('a run resumes with the stage that %s', (_what, command) => {
+  expect(release([], command).status).not.toBe(0);
+  expect(release(['--status'])).toEqual({ status: 1, ran: [], pending: 'second' });
+  expect(release()).toEqual({ status: 0, ran: ['second'] });
+  expect(release()).toEqual({ status: 0, ran: [] });
+  expect(release(['--status']).status).toBe(0);
+});
+
+test('a named stage always runs, and its latest result counts', () => {
+  expect(release(['second'])).toEqual({ status: 0, ran: ['second'], pending: 'first' });
+  expect(release(['second'], 'false')).toEqual({ status: 1, ran: ['second'], pending: 'first second' });
+});
+
+test('a new commit starts without results', () => {
+  release();
+  shell(commitCommand);
+  expect(release().ran).toEqual(['first', 'second']);
+});
+
+test('with uncommitted changes, no stage is skipped or recorded', () => {
+  release(['first']);
+  writeFileSync(join(cwd, 'change'), '');
+  expect(release()).toEqual({ status: 0, ran: ['first', 'second'], pending: 'second' });
+  expect(release(['second'], 'rm change').pending).toBe('second');
+});
+
+test.each([
+  ['an edit', 'echo >>package.json'],
+  ['a commit', commitCommand],
+])('a stage is not recorded after %s during its run', (_what, command) => {
+  expect(release([], command).pending).toBe('second');
+});
