@@ -55,12 +55,20 @@ function commandLines(command: Command): string[] {
   ]);
   const flagLines = command.options
     .filter(({ hidden }) => !hidden)
-    .flatMap(({ long, short, required, optional, envVar, argChoices = [] }) => [
+    .flatMap(({ long, short, required, optional, envVar, argChoices = [], defaultValue, defaultValueDescription }) => [
       ...[long, short]
         .filter((flag) => flag !== undefined)
         .map((flag) => (required || optional ? `${flag} <value>` : flag)),
       ...(envVar === undefined ? [] : [`${long} env ${envVar}`]),
+      ...(defaultValue === undefined
+        ? []
+        : [`${long} default ${defaultValueDescription ?? portableText(defaultValue)}`]),
       ...argChoices.map((choice) => `${long} choice ${choice}`),
     ]);
   return [`command ${name}`, ...[...argumentLines, ...flagLines].map((line) => `command ${name} ${line}`)];
+}
+
+/** A default may be a path, which has backslashes on Windows. */
+function portableText(value: unknown): string {
+  return String(value).replaceAll('\\', '/');
 }

@@ -14,6 +14,7 @@ test.each([
   'export kvorum connect',
   'command lease grant',
   'command put --timeout env KVORUM_TIMEOUT',
+  'command lock --ttl default 15s',
   'exit-code 4 conflict',
   'error-code TIMEOUT retryable',
   'metric kvorum_clients gauge',
