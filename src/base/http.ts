@@ -30,7 +30,8 @@ export interface ApiRequest {
   admit(client?: () => ClientKind): void;
   /**
    * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and
-   * with `ABORTED` if the caller disconnects. A body that is not read is discarded.
+   * with `ABORTED` if the caller disconnects. A large body is `OVERLOADED` while the node holds too many others.
+   * A body that is not read is discarded.
    */
   readBodyBytes(bytesMax: number): Promise<Uint8Array>;
 }
@@ -54,6 +55,8 @@ export interface ApiResponse {
   readonly stream?: AsyncIterable<ApiContent> | undefined;
   /** The memory that `stream` holds until it ends. It counts in the buffer budget that connections share. */
   readonly retainedBytes?: number | undefined;
+  /** Called when the response has left the process, or its connection has closed. */
+  readonly onSent?: (() => void) | undefined;
 }
 
 /** A rejection is logged as a bug, and the connection is closed without a response. */

@@ -26,6 +26,7 @@ export function mountAdapters(backend: Backend, parts: NodeParts, devOrigin?: st
     backend,
     config,
     addresses,
+    bufferedBytesMax: parts.options.cluster.node.limits.bufferedBytesMax,
     report: parts.report,
     responseCountByStatus: parts.metrics.httpResponseCounts,
   });

@@ -7,6 +7,7 @@ import type { ClientKind, Identity, RemoteOrigin } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { ApiContent, ApiRequest, ApiResponse } from '../base/http.js';
 import type { TransportLimits } from './limits.js';
+import type { RequestReservation } from './request-budget.js';
 import { SendQueue, sliceBytesForSocket } from './send-queue.js';
 
 /** What all requests of one connection share. */
@@ -42,6 +43,7 @@ export class ApiExchange implements ApiRequest {
   private readonly response: ServerResponse;
   private readonly caller: ApiCaller;
   private readonly limits: ExchangeLimits;
+  private readonly reservation: RequestReservation;
   private controller: AbortController | undefined;
   private isAborted = false;
   private onQueueEmptied: (() => void) | undefined;
@@ -52,6 +54,7 @@ export class ApiExchange implements ApiRequest {
     path: string,
     caller: ApiCaller,
     limits: ExchangeLimits,
+    reservation: RequestReservation,
   ) {
     this.method = request.method ?? '';
     this.path = path;
@@ -64,6 +67,7 @@ export class ApiExchange implements ApiRequest {
     this.response = response;
     this.caller = caller;
     this.limits = limits;
+    this.reservation = reservation;
     // The previous response is not flushed yet. Node would leave its stall timeout running during this request.
     if (response.socket === null) {
       response.once('socket', () => {
@@ -97,9 +101,11 @@ export class ApiExchange implements ApiRequest {
   }
 
   /** Sends the response. For a stream or a list of buffers, returns a promise that settles at its end. */
-  send({ status, headers, body = '', stream, retainedBytes = 0 }: ApiResponse): Promise<void> | undefined {
+  send({ status, headers, body = '', stream, retainedBytes = 0, onSent }: ApiResponse): Promise<void> | undefined {
     const { request, response } = this;
     this.bodyBytes = retainedBytes;
+    if (request.socket.destroyed) onSent?.();
+    else if (onSent !== undefined) response.once('close', onSent);
     if (stream !== undefined && (request.socket.destroyed || this.method === 'HEAD')) this.abort();
     if (request.socket.destroyed) return undefined;
     // A flat list is the form of headers that Node writes with the least work.
@@ -131,6 +137,7 @@ export class ApiExchange implements ApiRequest {
   private readBody(bytesMax: number, resolve: (body: Buffer) => void, reject: (error: Error) => void): void {
     const { request } = this;
     const { apiBodyTimeoutMs } = this.limits;
+    const capacityMax = Number(this.headers['content-length'] ?? bytesMax);
     let buffer: Buffer | undefined;
     let bytes = 0;
     let checkedBytes = 0;
@@ -148,7 +155,8 @@ export class ApiExchange implements ApiRequest {
     // Parts are copied into one buffer, because a list of one-byte chunks would take a hundred times their size.
     const onData = (part: Buffer): void => {
       if (bytes + part.length > bytesMax) return fail(bodyTooLargeError(bytesMax));
-      buffer = buffer === undefined ? part : appendPart(buffer, bytes, part, bytesMax);
+      buffer = buffer === undefined ? part : appendPart(buffer, bytes, part, capacityMax);
+      if (!this.reservation.tryGrowTo(buffer.length)) return fail(overloadedError());
       bytes += part.length;
       this.bodyBytes = buffer.length;
     };
@@ -261,6 +269,12 @@ function bodyTooLargeError(bytesMax: number): KvorumError {
 function bodyTimeoutError(timeoutMs: number): KvorumError {
   const message = `the request body arrived too slowly (under ${bodyProgressBytesMin} bytes in ${timeoutMs} ms); retry`;
   return new KvorumError('TIMEOUT', message, { details: { timeoutMs, part: 'body' } });
+}
+
+function overloadedError(): KvorumError {
+  const message =
+    'the requests in progress on this node nearly fill limits.bufferedBytesMax; retry, and send fewer large requests at a time';
+  return new KvorumError('OVERLOADED', message);
 }
 
 function disconnectedError(): KvorumError {

@@ -11,9 +11,11 @@ import { ApiExchange, type ApiCaller } from './api-exchange.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import type { TransportEvent } from './events.js';
 import type { TransportLimits } from './limits.js';
+import { RequestReservation, type RequestBudget } from './request-budget.js';
 
 export interface ApiMountsOptions {
   readonly limits: TransportLimits;
+  readonly requestBudget: RequestBudget;
   readonly report: EventReporter<TransportEvent>;
   readonly isSecure: boolean;
   readonly getIdentity: (socket: Socket) => Identity | undefined;
@@ -117,16 +119,19 @@ export class ApiMounts {
   /** Responds to one request. Never rejects. */
   async serve(handler: ApiHandler, request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     const connection = this.getOrCreateConnection(request.socket);
-    const exchange = new ApiExchange(request, response, path, connection, this.options.limits);
+    const reservation = new RequestReservation(this.options.requestBudget, connection);
+    const exchange = new ApiExchange(request, response, path, connection, this.options.limits, reservation);
     connection.exchange = exchange;
     try {
       const result = await handler(exchange);
+      reservation.release();
       if (this.isDraining) response.shouldKeepAlive = false;
       const streaming = exchange.send(result);
       if (streaming !== undefined) await streaming;
     } catch (error) {
       // No status is sent, because any status would claim an outcome that is not known here.
       this.options.report({ kind: 'httpRequestFailed', path, error: (error as Error).message });
+      reservation.release();
       exchange.abort();
       connection.drop();
     }

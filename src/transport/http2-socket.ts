@@ -8,12 +8,14 @@ import type { KvorumError } from '../base/errors.js';
 import type { Http2Connection } from '../http2/connection.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
+import type { RequestBudget } from './request-budget.js';
 
 export interface Http2SocketOptions {
   /** Paused, with the preface still unread. */
   readonly socket: Socket;
   readonly identity: Identity | undefined;
   readonly scheduler: Http2Scheduler;
+  readonly requestBudget: RequestBudget;
   readonly idleAfterMs: number;
   readonly admit: (usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
@@ -33,6 +35,7 @@ const lingerMs = 1_000;
 export class Http2Socket implements BufferHolder {
   readonly identity: Identity | undefined;
   readonly remote: RemoteOrigin;
+  readonly requestBudget: RequestBudget;
   /** Counts the connection towards the client limit. Returns the error if the limit is reached. */
   readonly admit: Http2SocketOptions['admit'];
   /** How long it must be without calls to count as idle. */
@@ -51,12 +54,13 @@ export class Http2Socket implements BufferHolder {
   private wakeAtMs = Infinity;
   private lingerTimer: NodeJS.Timeout | undefined;
 
-  constructor({ socket, identity, scheduler, idleAfterMs, admit }: Http2SocketOptions) {
+  constructor({ socket, identity, scheduler, idleAfterMs, admit, requestBudget }: Http2SocketOptions) {
     this.socket = socket;
     this.scheduler = scheduler;
     this.identity = identity;
     this.remote = toOrigin(socket.remoteAddress);
     this.admit = admit;
+    this.requestBudget = requestBudget;
     this.idleAfterMs = idleAfterMs;
     const drop = (): void => this.drop();
     socket.setKeepAlive(true, keepAliveMs).on('error', drop).on('end', drop).on('close', drop);

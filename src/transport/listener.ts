@@ -20,6 +20,7 @@ import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import { listenOn, type BindOptions } from './bind.js';
 import { ProtocolSwitch } from './protocol-switch.js';
+import { RequestBudget } from './request-budget.js';
 import { detachListener, SecureServer } from './secure-server.js';
 import type { TlsAuthenticator } from './tls-policy.js';
 
@@ -80,7 +81,9 @@ export class Listener {
     const getIdentity = (socket: Socket): Identity | undefined => this.secureServer?.getVerifiedPeer(socket)?.identity;
     const admit = (socket: Socket, usage: () => ConnectionSlotUsage): KvorumError | undefined =>
       this.admit(socket, 'client', usage);
+    const requestBudget = new RequestBudget(limits.bufferedBytesMax);
     this.protocolSwitch = new ProtocolSwitch({
+      requestBudget,
       timeoutMs: limits.httpTimeoutMs,
       idleAfterMs: limits.apiEvictableAfterMs,
       getIdentity,
@@ -99,7 +102,14 @@ export class Listener {
     }
     this.server = this.secureServer?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
-    this.apiMounts = new ApiMounts({ limits, report, isSecure: authenticator !== undefined, getIdentity, admit });
+    this.apiMounts = new ApiMounts({
+      limits,
+      report,
+      isSecure: authenticator !== undefined,
+      getIdentity,
+      admit,
+      requestBudget,
+    });
     this.connectionDrain = new ConnectionDrain(this.apiMounts, this.protocolSwitch);
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     // `closeTimeout` is an option of ws that its type declarations do not have yet.

@@ -5,12 +5,14 @@ import type { Identity, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import { rejectConnection } from './http.js';
 import { Http2Scheduler, Http2Socket } from './http2-socket.js';
+import type { RequestBudget } from './request-budget.js';
 
 export interface ProtocolSwitchOptions {
   /** How long a connection may take to show its protocol. */
   readonly timeoutMs: number;
   /** How long a connection must be without calls to count as idle. */
   readonly idleAfterMs: number;
+  readonly requestBudget: RequestBudget;
   readonly getIdentity: (socket: Socket) => Identity | undefined;
   readonly admit: (socket: Socket, usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
@@ -68,12 +70,13 @@ export class ProtocolSwitch {
   }
 
   private serveHttp2(socket: Socket): void {
-    const { getIdentity, idleAfterMs, admit } = this.options;
+    const { getIdentity, idleAfterMs, admit, requestBudget } = this.options;
     const connection = new Http2Socket({
       socket,
       identity: getIdentity(socket),
       scheduler: this.scheduler,
       idleAfterMs,
+      requestBudget,
       admit: (usage) => admit(socket, usage),
     });
     this.connections.add(connection);

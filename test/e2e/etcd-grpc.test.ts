@@ -74,7 +74,7 @@ async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, t
   node.network.serveHttp2((socket) => (sockets.push(socket), grpc.accept(socket)));
   cleanups.push(() => grpc.close());
   const dial = (): ClientHttp2Session => {
-    const session = connect(`http://${node.address}`).on('error', () => undefined);
+    const session = connect(`http://${node.address}`, { maxSessionMemory: 100 }).on('error', () => undefined);
     cleanups.push(() => session.destroy());
     return session;
   };
@@ -264,6 +264,41 @@ test('unread responses count in the buffer budget, which closes the connection t
   for (let count = 0; count < 20; count++) open(slow, put).end(request);
   await until(() => slow.destroyed, 'the slow connection to be closed');
   expect(await call(other, request)).toBe('0');
+});
+
+test.for([1, 40])('large puts that wait on %i connections cost only their excess', async (connectionCount) => {
+  let finish = (): void => undefined;
+  const backlog = new Promise<object>((resolve) => (finish = () => resolve({})));
+  const { dial, calls, sockets } = await serve({
+    unary: ({ token }) => (token === 'bulk' ? backlog : Promise.resolve({})),
+    transport: { bufferedBytesMax: 32_000_000 },
+  });
+  const putOf = (bytes: number) => encodeFrame('PutRequest', { key: 'a', value: Buffer.alloc(bytes) });
+  const large = putOf(100_000);
+  const sessions = Array.from({ length: connectionCount }, dial);
+  const outcomes: string[] = [];
+  for (const session of sessions) {
+    for (let count = 0; count < 400 / connectionCount; count++)
+      void call(session, large, { token: 'bulk' }).then((outcome) => outcomes.push(outcome));
+  }
+  await until(() => calls.length + outcomes.length === 400, 'every put to wait or be refused');
+  expect(new Set(outcomes.splice(0))).toEqual(new Set(['8 etcdserver: too many requests']));
+  const waitingCount = calls.length;
+  expect(waitingCount).toBeGreaterThan(200);
+  for (const session of sessions) expect(await call(session, request)).toBe('0');
+  expect(await call(dial(), putOf(connectionCount === 1 ? 1_000_000 : 10_000))).toBe('0');
+  expect(sockets.reduce((sum, { heldBytes }) => sum + heldBytes, 0)).toBeLessThan(32_000_000);
+  finish();
+  await until(() => outcomes.length === waitingCount, 'the waiting puts');
+  expect(new Set(outcomes)).toEqual(new Set(['0']));
+  for (const session of sessions) expect(await call(session, large)).toBe('0');
+});
+
+test('a large request that stops arriving times out', async () => {
+  const { dial } = await serve({ limits: { requestTimeoutMs: 10 } });
+  const stream = open(dial(), put);
+  stream.write(Buffer.concat([framePrefix(100_000), Buffer.alloc(50_000)]));
+  expect(await outcomeOf(stream)).toBe('14 etcdserver: request timed out');
 });
 
 test('a response that fails after its first part is reset, and not with REFUSED_STREAM', async () => {

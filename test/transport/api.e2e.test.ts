@@ -125,6 +125,32 @@ describe('the body of an API request', () => {
     await until(() => socket.write('x') && text().endsWith('TIMEOUT'), 'the timeout');
   });
 
+  it('is refused if it is large and waiting requests nearly fill the buffer budget', async () => {
+    const waiting: (() => void)[] = [];
+    let sentCount = 0;
+    const handler: ApiHandler = async (request) => {
+      const body = await request.readBodyBytes(mebibyte).then(
+        () => 'served',
+        ({ code }: { code: string }) => code,
+      );
+      if (request.method === 'POST') await new Promise<void>((resolve) => waiting.push(resolve));
+      return { status: 200, headers: {}, body, onSent: () => sentCount++ };
+    };
+    const { send } = await start(handler, { bufferedBytesMax: 2_000_000 });
+    const begin = (method: string, bytes: number) =>
+      send(`${method} /api HTTP/1.1\r\ncontent-length: ${bytes}`, 'x'.repeat(bytes));
+    const put = async (bytes: number) => {
+      const { text } = await begin('PUT', bytes);
+      return until(() => /served|OVERLOADED/.exec(text())?.[0], 'the response');
+    };
+    for (let count = 0; count < 17; count++) await begin('POST', 102_900);
+    await until(() => waiting.length === 17, 'the requests to wait');
+    expect([await put(100_000), await put(10_000), await put(2)]).toEqual(['OVERLOADED', 'served', 'served']);
+    for (const resume of waiting) resume();
+    await until(() => sentCount === 20, 'the responses to be sent');
+    expect(await put(100_000)).toBe('served');
+  });
+
   it('counts towards the shared buffer budget', async () => {
     const { send } = await start(echo, { bufferedBytesMax: mebibyte, apiBodyTimeoutMs: 3_600_000 });
     const head = `PUT /api HTTP/1.1\r\ncontent-length: ${4 * mebibyte}`;

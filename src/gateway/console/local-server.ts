@@ -8,6 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ApiRequest } from '../../base/http.js';
 import { ApiMounts } from '../../transport/api-mounts.js';
 import { defaultTransportLimits } from '../../transport/limits.js';
+import { RequestBudget } from '../../transport/request-budget.js';
 import { BrowserPolicy, preflightHeaders } from '../http/browser.js';
 import { readHeader } from '../http/headers.js';
 import { errorReply, HttpError, invalidArgumentError } from '../http/problem.js';
@@ -58,6 +59,7 @@ export async function startLocalConsole(options: LocalConsoleOptions): Promise<L
   const nothing = (): undefined => undefined;
   const mounts = new ApiMounts({
     limits,
+    requestBudget: new RequestBudget(limits.bufferedBytesMax),
     isSecure: false,
     report: nothing,
     getIdentity: nothing,

@@ -5,6 +5,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { Member } from '../../wire/clients/responses.js';
 import type { Backend, BackendCallOptions, ClusterInfo } from '../backend.js';
 import { drainedPerTickMax, gatewayPrincipal } from '../context.js';
+import { ResponseBudget, ResponseReservation } from '../response-budget.js';
 import { EtcdError, etcdErrors, grpcCodes } from './errors.js';
 import { hashToId, toEtcdMemberId } from './ids.js';
 import type { MessageInit } from './proto/schema.js';
@@ -50,6 +51,7 @@ export class EtcdContext {
   /** Set when a graceful stop begins. Calls are still served, except those that wait without end. */
   isDraining = false;
   private readonly drainCallbacks = new Set<() => void>();
+  private readonly responseBudget: ResponseBudget;
   private term = 0;
   private totalReservedBytes = 0;
   private etcdIds: { readonly cluster: bigint; readonly member: bigint } | undefined;
@@ -57,6 +59,7 @@ export class EtcdContext {
   constructor(backend: Backend, settings: EtcdSettings) {
     this.backend = backend;
     this.settings = settings;
+    this.responseBudget = new ResponseBudget(backend.env, settings.bufferedBytesMax);
   }
 
   /** Throws "server stopped" while the node is not a running member. */
@@ -116,9 +119,23 @@ export class EtcdContext {
     await this.backend.readIndex({ ...this.backendCallOptions(call), principal: gatewayPrincipal });
   }
 
-  /** Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. */
+  /** Builds a response that may be large. `build` may run twice: see `ResponseReservation.run`. */
+  buildInTurn<T>(call: EtcdCall, build: () => Promise<T>, isLarge = false): Promise<T> {
+    call.reservation ??= new ResponseReservation(this.responseBudget, call);
+    const discard = (error: unknown): never => {
+      this.reserveBytes(call, -call.reservedMemoryBytes);
+      throw error;
+    };
+    return call.reservation.run(() => build().catch(discard), isLarge);
+  }
+
+  /**
+   * Accounts for memory that the call's response takes; negative if it shrinks. Throws above the limits. Call it only
+   * within `buildInTurn`.
+   */
   reserveBytes(call: EtcdCall, bytes: number): void {
     if (call.reservedMemoryBytes + bytes > responseBytesMax) throw responseTooLargeError;
+    call.reservation?.resize(call.reservedMemoryBytes + bytes);
     if (bytes > 0 && this.totalReservedBytes + bytes > this.settings.bufferedBytesMax) throw etcdErrors.tooManyRequests;
     call.reservedMemoryBytes += bytes;
     this.totalReservedBytes += bytes;

@@ -3,6 +3,7 @@
 
 import type { Millis } from '../../base/env.js';
 import type { Principal } from '../backend.js';
+import type { ResponseReservation } from '../response-budget.js';
 import type { ConnectionSlots } from './auth/connection-slots.js';
 import type { MethodName, methods, MethodRequest, MethodResponse } from './proto/methods.js';
 import type { ReceivedRequests } from './request-queue.js';
@@ -39,6 +40,8 @@ export class EtcdCall {
   readonly acceptsChunks: boolean;
   /** The memory that the handler holds for this call. It counts in `limits.bufferedBytesMax`. */
   reservedMemoryBytes = 0;
+  /** Set once the handler builds a response that may be large. The transport releases it when that is sent. */
+  reservation: ResponseReservation | undefined;
   isCancelled = false;
   private controller: AbortController | undefined;
 
@@ -51,6 +54,11 @@ export class EtcdCall {
     this.requiresLeader = options.requiresLeader ?? false;
     this.deadlineMs = options.deadlineMs ?? Infinity;
     this.acceptsChunks = options.acceptsChunks ?? false;
+  }
+
+  /** Identifies the call's gRPC connection. */
+  get connection(): object | undefined {
+    return this.connectionSlots;
   }
 
   /** Aborted when the call is cancelled. It is created on first use, because most calls do not need it. */
@@ -85,6 +93,7 @@ export interface ResponseStream<Response> {
 /** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */
 export class ChunkedResponse<Response> {
   readonly byteLength: number;
+  /** A part is valid only until the next one is requested. */
   readonly parts: AsyncIterable<Response>;
 
   constructor(byteLength: number, parts: AsyncIterable<Response>) {

@@ -7,13 +7,16 @@ import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } fro
 import { anonymousPrincipal, type Principal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
+import { defaultTransportLimits } from '../../transport/limits.js';
 import type { Backend } from '../backend.js';
 import { withAddress } from '../context.js';
+import { ResponseBudget } from '../response-budget.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
 import { BrowserPolicy, preflightHeaders } from './browser.js';
 import { acceptsOnlyEvents, errorEventReply } from './event-stream.js';
 import { readHeader } from './headers.js';
 import { parseJsonBody } from './json-body.js';
+import { handleInTurn } from './large-replies.js';
 import { largeBodyBytes, ParseQueue } from './parse-queue.js';
 import { errorReply, HttpError, invalidArgumentError, toProblem } from './problem.js';
 import { revisionHeader, type Reply } from './reply.js';
@@ -30,6 +33,8 @@ export interface HttpApiOptions {
   readonly config?: HttpConfig | undefined;
   /** The addresses in the cluster file, which are accepted in `Host` like those of the current members. */
   readonly addresses?: readonly string[] | undefined;
+  /** The node's `limits.bufferedBytesMax`. */
+  readonly bufferedBytesMax?: number | undefined;
   readonly report: EventReporter<NodeEvent>;
   /** Receives the number of responses so far, by status. */
   readonly responseCountByStatus?: Map<number, number> | undefined;
@@ -44,6 +49,12 @@ export interface HttpApi {
   stop(): void;
 }
 
+/** Where large requests and responses wait. */
+interface Queues {
+  readonly parses: ParseQueue;
+  readonly responses: ResponseBudget;
+}
+
 const router = new Router(routes);
 const loginPaths = new Set(routes.filter(({ isLogin }) => isLogin === true).map(({ path }) => path));
 const emptyBytes = new Uint8Array(0);
@@ -55,7 +66,8 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
     ...backend.members().map(({ address }) => address),
   ]);
   const sweeper = new IdempotencySweeper(backend, report);
-  const parses = new ParseQueue(backend.env);
+  const { bufferedBytesMax = defaultTransportLimits.bufferedBytesMax } = options;
+  const queues = { parses: new ParseQueue(backend.env), responses: new ResponseBudget(backend.env, bufferedBytesMax) };
   const handle = async (request: ApiRequest): Promise<Reply> => {
     let cors: Record<string, string> | undefined;
     let reply: Reply;
@@ -63,7 +75,7 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
       if (!mayUseAnyHost(request)) browserRules.checkHost(request);
       cors = browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
-      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, parses, request);
+      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, queues, request);
     } catch (error) {
       const isExpected = error instanceof HttpError || KvorumError.is(error);
       reply = failureReply(request, isExpected ? error : internalError(request, error, report));
@@ -92,12 +104,12 @@ function failureReply(request: ApiRequest, error: KvorumError | HttpError): Repl
   return problem.status === 429 || problem.status === 503 ? errorEventReply(problem) : errorReply(error);
 }
 
-async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest): Promise<Reply> {
+async function serve(backend: Backend, queues: Queues, request: ApiRequest): Promise<Reply> {
   const match = router.match(request.method, request.path);
   const { isLogin, operationId, method } = match.endpoint.route;
   if (isLogin === true) {
     admitLogin(request);
-    return runRoute(backend, parses, request, match, anonymousPrincipal);
+    return runRoute(backend, queues, request, match, anonymousPrincipal);
   }
   const principal = await authenticate(backend, request, operationId);
   request.admit(() => backend.classifyClient(principal));
@@ -107,7 +119,7 @@ async function serve(backend: Backend, parses: ParseQueue, request: ApiRequest):
   try {
     const reply = await runRoute(
       backend,
-      parses,
+      queues,
       request,
       match,
       withAddress(backend, principal, clientAddress(request.remote)),
@@ -154,7 +166,7 @@ function releaseOnStreamEnd<T>(stream: AsyncIterable<T>, signal: AbortSignal, re
 
 async function runRoute(
   backend: Backend,
-  parses: ParseQueue,
+  queues: Queues,
   request: ApiRequest,
   { endpoint, pathParameter }: RouteMatch,
   principal: Principal,
@@ -170,10 +182,17 @@ async function runRoute(
   let jsonBody: unknown;
   if (schema !== undefined) {
     const parse = (): unknown => parseJsonBody(bodyBytes, schema, route.isLogin);
-    jsonBody = bodyBytes.length < largeBodyBytes ? parse() : await parses.run(parse, request.signal);
+    jsonBody = bodyBytes.length < largeBodyBytes ? parse() : await queues.parses.run(parse, request.signal);
   }
   const callOptions = { principal, timeoutMs: parameters['timeoutMs'] as number | undefined };
-  return await route.handle({ backend, request, callOptions, parameters, bodyBytes, jsonBody });
+  return await handleInTurn(queues.responses, route, {
+    backend,
+    request,
+    callOptions,
+    parameters,
+    bodyBytes,
+    jsonBody,
+  });
 }
 
 function checkHeaders({ route, rejectedHeaders }: Endpoint, { headers }: ApiRequest): void {

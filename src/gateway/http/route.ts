@@ -45,6 +45,8 @@ export interface Route<S extends ParameterSchemas = ParameterSchemas, Body = unk
   readonly body?: { readonly bytesMax: number; readonly schema?: z.ZodType<Body> };
   /** By status. Errors that any route can have are not listed. */
   readonly responses: Readonly<Record<number, ResponseSpec>>;
+  /** Whether a request other than GET changes nothing, so that `handle` may run twice. Default false. */
+  isReadOnly?(context: RouteContext<ParsedParameters<S>, Body>): boolean;
   handle(context: RouteContext<ParsedParameters<S>, Body>): Promise<Reply>;
 }
 

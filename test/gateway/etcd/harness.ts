@@ -80,10 +80,14 @@ export class EtcdNode {
       throughProtobuf(requestName, request) as MethodRequest<Name>,
       call,
     );
-    if (!(result instanceof ChunkedResponse)) return throughProtobuf(response, result) as Received<Name>;
+    if (!(result instanceof ChunkedResponse)) {
+      call.reservation?.release();
+      return throughProtobuf(response, result) as Received<Name>;
+    }
     this.partedCount++;
     const parts: Uint8Array[] = [];
     for await (const part of result.parts) parts.push(encodeMessage(response, part));
+    call.reservation?.release();
     const whole = Buffer.concat(parts);
     expect(whole.length).toBe(result.byteLength);
     return decodeMessage(response, whole, Infinity) as Received<Name>;
@@ -137,6 +141,7 @@ export class TestStream<Name extends MethodName> {
     };
     void statusOf(server.serveStream(name, this.requests, call, this.out)).then((status) => {
       this.status = status;
+      call.reservation?.release();
       this.cancel();
     });
   }

@@ -39,6 +39,8 @@ export class HttpCaller {
   readonly failures: unknown[] = [];
   /** Added to the wall clock of every node's API. */
   clockOffsetMs = 0;
+  /** For the APIs that have not been called yet. */
+  bufferedBytesMax: number | undefined;
   readonly cluster: TestCluster;
   private readonly config: HttpConfig;
   private readonly apis = new Map<Backend, HttpApi>();
@@ -138,6 +140,7 @@ export class HttpCaller {
       createHttpApi({
         backend: Object.create(backend, { env: { value: { ...backend.env, clock: shifted } } }) as Backend,
         config: this.config,
+        bufferedBytesMax: this.bufferedBytesMax,
         addresses: ['kv-1.internal:7401'],
         report: (event) => this.failures.push(event),
       });

@@ -6,6 +6,7 @@
 import { joinSmallParts, sharedEncodingBytesMin } from '../../../base/sharing.js';
 import { encodeHeaderBlock } from '../../../http2/hpack.js';
 import type { Http2Stream, StreamListener } from '../../../http2/stream.js';
+import { RequestReservation, uncountedRequestBytesMax, type RequestBudget } from '../../../transport/request-budget.js';
 import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import { decodeMessage, encodeMessage } from '../proto/binary.js';
 import { methods, type MethodName, type MethodRequest, type MethodResponse } from '../proto/methods.js';
@@ -25,6 +26,9 @@ const unsentBytesMax = 262_144;
 
 /** What a call needs of its server. */
 export interface ExchangeOwner {
+  readonly requestBudget: RequestBudget;
+  /** How long a large unary request may take to arrive. */
+  readonly requestTimeoutMs: number;
   /** Whether the connection closes once its calls have ended. */
   isDraining(): boolean;
   /** Called when a call's stream has closed and its method's work has ended. */
@@ -55,6 +59,9 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
   private readonly requests: RequestQueue<Request> | undefined;
   /** The request of a unary method. */
   private unaryRequestBytes: Buffer | undefined;
+  /** Both are set only for a large unary request. */
+  private requestReservation: RequestReservation | undefined;
+  private arrivalTimer: NodeJS.Timeout | undefined;
   private requestCount = 0;
   private drainWaiters: (() => void)[] | undefined;
   private isHandlerRunning = false;
@@ -128,12 +135,14 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
         if (this.requests === undefined) this.unaryRequestBytes = message;
         else this.requests.push(decodeMessage(request, message), message.length);
       }
+      if (this.requests === undefined) this.reserveRequest(this.retainedBytes);
     } catch (error) {
       this.end(toEtcdError(error));
     }
   }
 
   onEnd(): void {
+    clearTimeout(this.arrivalTimer);
     if (this.reader.retainedBytes > 0) this.end(truncatedError);
     else if (this.requests !== undefined) this.requests.end();
     else if (this.unaryRequestBytes === undefined) this.end(requestCountError);
@@ -146,7 +155,29 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
 
   onClose(): void {
     this.cancel();
-    if (!this.isHandlerRunning) this.owner.onDone(this);
+    if (!this.isHandlerRunning) this.finish();
+  }
+
+  private reserveRequest(bytes: number): void {
+    if (bytes <= uncountedRequestBytesMax) return;
+    const { owner } = this;
+    this.requestReservation ??= new RequestReservation(owner.requestBudget, owner);
+    if (!this.requestReservation.tryGrowTo(bytes)) throw etcdErrors.tooManyRequests;
+    // A client that stops within its request must not keep others out for good.
+    if (!this.stream.hasReceivedEnd)
+      this.arrivalTimer ??= setTimeout(() => this.end(etcdErrors.timedOut), owner.requestTimeoutMs);
+  }
+
+  private releaseRequest(): void {
+    clearTimeout(this.arrivalTimer);
+    this.reader.discard();
+    this.unaryRequestBytes = undefined;
+    this.requestReservation?.release();
+  }
+
+  private finish(): void {
+    this.call.reservation?.release();
+    this.owner.onDone(this);
   }
 
   private async serveUnary(bytes: Buffer): Promise<void> {
@@ -182,7 +213,8 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
     this.call.reservedMemoryBytes = 0;
     this.end(status);
     this.isHandlerRunning = false;
-    if (this.stream.isClosed) this.owner.onDone(this);
+    this.releaseRequest();
+    if (this.stream.isClosed) this.finish();
   }
 
   private async sendLarge(response: Response): Promise<void> {
@@ -228,6 +260,7 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
 
   private cancel(): void {
     this.call.cancel();
+    if (!this.isHandlerRunning) this.releaseRequest();
     this.requests?.discard();
     this.wakeWriters();
   }

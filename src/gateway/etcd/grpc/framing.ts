@@ -73,6 +73,12 @@ export class FrameReader {
     return messages;
   }
 
+  /** Frees an incomplete message. */
+  discard(): void {
+    this.buffer = emptyBytes;
+    this.usedBytes = 0;
+  }
+
   /** Copies into one buffer, because a list of one-byte chunks would take far more memory than it counts. */
   private append(chunk: Buffer): Buffer {
     const used = this.usedBytes + chunk.length;

@@ -33,6 +33,8 @@ export const grpcLimits = {
   callsMax: 100_000,
   /** The time for the rest of the preface, which ends with the client's settings. */
   prefaceTimeoutMs: 5_000,
+  /** The time in which a large unary request must arrive. */
+  requestTimeoutMs: 120_000,
   deadlineCheckMs: 100,
 };
 
@@ -93,7 +95,12 @@ export class GrpcServer {
       principal: toPrincipal(socket.identity),
       address: clientAddress(socket.remote),
       exchanges: new Set(),
-      owner: { isDraining: () => this.isDraining, onDone: (exchange) => this.endExchange(client, exchange) },
+      owner: {
+        requestBudget: socket.requestBudget,
+        requestTimeoutMs: this.limits.requestTimeoutMs,
+        isDraining: () => this.isDraining,
+        onDone: (exchange) => this.endExchange(client, exchange),
+      },
       slots: new ConnectionSlots(),
       // After a pause of the process, timers fire before the input that arrived meanwhile is read.
       prefaceTimer: setTimeout(() => setImmediate(() => this.onPrefaceTimeout(client)), this.limits.prefaceTimeoutMs),

@@ -99,13 +99,16 @@ export class JsonGateway {
     const result = await this.server.serveUnary(name, message ?? fromJson(methods[name].request, {}), call);
     assert(!(result instanceof ChunkedResponse), 'the JSON gateway accepts no response in parts');
     const { response } = methods[name];
-    if (call.reservedMemoryBytes < largeResponseBytes) return jsonResponse(200, toJson(response, result));
+    const onSent = (): void => call.reservation?.release();
+    if (call.reservedMemoryBytes < largeResponseBytes)
+      return { ...jsonResponse(200, toJson(response, result)), onSent };
     const pause = (): Promise<void> => new Promise((resolve) => this.backend.env.timers.defer(resolve));
     return {
       status: 200,
       headers: responseHeaders,
       stream: stringifyInSlices(response, result, pause),
       retainedBytes: call.reservedMemoryBytes,
+      onSent,
     };
   }
 
@@ -135,7 +138,7 @@ export class JsonGateway {
       .then(() => out.end(), fail)
       .finally(() => call.cancel());
     await out.waitForReadable();
-    return { status, headers: responseHeaders, stream: out };
+    return { status, headers: responseHeaders, stream: out, onSent: () => call.reservation?.release() };
   }
 }
 

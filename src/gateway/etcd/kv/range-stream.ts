@@ -52,8 +52,11 @@ export async function streamRange(
   });
   if (first === undefined) return;
   const view = new ReadView(context, call, first.revision);
-  for (let { remainder } = first; remainder !== undefined; remainder = await first.sender.send(view, remainder))
+  for (let { remainder } = first; remainder !== undefined;) {
+    const rest: Remainder = remainder;
     await out.waitForDrain();
+    remainder = await context.buildInTurn(call, () => first.sender.send(view, rest), true);
+  }
 }
 
 class PageSender {
@@ -71,7 +74,7 @@ class PageSender {
   async send(view: ReadView, { span, sentCount }: Remainder): Promise<Remainder | undefined> {
     const { keys_only: keysOnly } = this.request;
     const limit = effectiveLimit(this.request) - sentCount;
-    const page = await view.readPage({ ...span, revision: view.revision }, { reverse: false, keysOnly, limit });
+    const page = await view.readPageToSend({ ...span, revision: view.revision }, { reverse: false, keysOnly, limit });
     const kvs = page.records.map((record) => toKeyValue(record, keysOnly));
     const lastKey = page.records.at(-1)?.key;
     const rest = page.more && lastKey !== undefined ? spanAfter(span, lastKey, false) : undefined;

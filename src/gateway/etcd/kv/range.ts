@@ -1,6 +1,7 @@
 // Evaluates etcd's Range request on a consistent view of the keys (see `view.ts`): filters, sorting, the
 // limit and the count.
 
+import { assertDefined } from '../../../base/assert.js';
 import { asBuffer } from '../../../base/bytes.js';
 import type { KeyRecord, KeySpan } from '../../../kv/commands.js';
 import type { EtcdContext, Header } from '../context.js';
@@ -16,7 +17,7 @@ export type RangeResponse = MessageInit<'RangeResponse'>;
 
 export interface RangeResult {
   /** The selected records, except those of `remainder`. */
-  readonly records: readonly KeyRecord[];
+  readonly records: KeyRecord[];
   readonly more: boolean;
   readonly count: number;
   /** The rest of a large result, which was measured and must be read again to be sent. */
@@ -165,7 +166,10 @@ export function buildRangeResponse(
   return { header, kvs: records.map((record) => toKeyValue(record, request.keys_only)), more, count };
 }
 
-/** A large response, which is encoded, and for its `remainder` also read, as the client receives it. */
+/**
+ * A large response, which is encoded, and for its `remainder` also read, as the client receives it. Records are
+ * removed from `result` as they are sent.
+ */
 export function buildChunkedResponse(
   header: Header,
   request: RangeRequest,
@@ -176,29 +180,44 @@ export function buildChunkedResponse(
   const { keys_only: keysOnly } = request;
   let byteLength = encodeMessage('RangeResponse', { header, more, count }).length + (remainder?.bytes ?? 0);
   for (const record of records) byteLength += encodedRecordBytes(record, keysOnly);
-  const partOf = (some: readonly KeyRecord[]): RangeResponse => ({
-    kvs: some.map((record) => toKeyValue(record, keysOnly)),
-  });
   async function* parts(): AsyncGenerator<RangeResponse> {
     yield { header };
-    for (let at = 0; at < records.length; at += chunkRecordsMax) yield partOf(records.slice(at, at + chunkRecordsMax));
-    if (remainder !== undefined) {
-      let left = remainder.length;
-      const options = {
-        reverse: request.sort_order === 'DESCEND',
-        keysOnly,
-        limit: hasFilters(request) ? Infinity : left,
-      };
-      // Use a new view, in which a compaction fails the call. The caller's view would restart the read, which
-      // is impossible once bytes have been sent.
-      for await (const page of new ReadView(view.context, view.call, view.revision).scan(remainder.span, options)) {
-        const selected = page.filter((record) => passesFilters(request, record)).slice(0, left);
-        yield partOf(selected);
-        left -= selected.length;
-        if (left === 0) break;
-      }
-    }
+    while (records.length > 0) yield* yieldPart(records.splice(0, chunkRecordsMax), keysOnly);
+    view.call.reservedMemoryBytes = 0;
+    if (remainder !== undefined) yield* readRemainder(view, request, remainder);
     yield { more, count };
   }
   return new ChunkedResponse(byteLength, parts());
+}
+
+/** Each page takes a turn of its own, so that a long response does not hold up the others. */
+async function* readRemainder(
+  { context, call, revision }: ReadView,
+  request: RangeRequest,
+  remainder: NonNullable<RangeResult['remainder']>,
+): AsyncGenerator<RangeResponse> {
+  // Use a new view, in which a compaction fails the call. The caller's view would restart the read, which
+  // is impossible once bytes have been sent.
+  const view = new ReadView(context, call, revision);
+  const reverse = request.sort_order === 'DESCEND';
+  let { span, length: left } = remainder;
+  const readNext = async (): Promise<KeyRecord[]> => {
+    const limit = hasFilters(request) ? Infinity : left;
+    const { records } = await view.readPageToSend(
+      { ...span, revision },
+      { reverse, keysOnly: request.keys_only, limit },
+    );
+    const selected = records.filter((record) => passesFilters(request, record)).slice(0, left);
+    span = spanAfter(span, assertDefined(records.at(-1), 'a record that was measured').key, reverse);
+    left -= selected.length;
+    return selected;
+  };
+  while (left > 0) yield* yieldPart(await context.buildInTurn(call, readNext, true), request.keys_only);
+}
+
+/** Empties the records once their part is encoded, so that a call holds none while it waits for its next turn. */
+function* yieldPart(records: KeyRecord[], keysOnly: boolean): Generator<RangeResponse> {
+  const kvs = records.map((record) => toKeyValue(record, keysOnly));
+  yield { kvs };
+  records.length = kvs.length = 0;
 }

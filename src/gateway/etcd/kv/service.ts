@@ -5,6 +5,7 @@ import type { EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { EtcdCall, Handlers, UnaryResult } from '../service.js';
+import { checkDeleteLimits } from './delete-limits.js';
 import { isOneKey, parseSpan } from './keys.js';
 import {
   checkRange,
@@ -78,7 +79,11 @@ export class KvService {
           minRevision: context.reportedRevision,
         } as const)
       : ({ kind: 'get', key } as const);
-    const { revision, record } = await context.backend.query(query, context.backendCallOptions(call));
+    const { revision, record } = await context.buildInTurn(call, async () => {
+      const found = await context.backend.query(query, context.backendCallOptions(call));
+      call.reservation?.resize(found.record?.value.length ?? 0);
+      return found;
+    });
     const records = record !== undefined && passesFilters(request, record) ? [record] : [];
     return buildRangeResponse(context.buildHeader(revision), request, {
       records,
@@ -114,6 +119,7 @@ export class KvService {
       return { header: context.buildHeader(await context.backend.readIndex(context.backendCallOptions(call))) };
     if (request.prev_kv) await checkMayRead(context, call, [span]);
     if (request.prev_kv) checkNotLagging(context);
+    if (!isOneKey(span)) await checkDeleteLimits(context, call, [span], () => Promise.resolve([span]));
     const command = { kind: 'write', operation: toDeleteOperation(span) } as const;
     const { revision, count: deleted } = await context.backend.execute(
       command,

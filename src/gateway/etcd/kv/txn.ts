@@ -10,7 +10,8 @@ import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allComparesHold } from './compare.js';
-import { parseSpan } from './keys.js';
+import { checkDeleteLimits } from './delete-limits.js';
+import { isOneKey, parseSpan } from './keys.js';
 import { buildRangeResponse, readRange, selectReadView } from './range.js';
 import { allLeaves, toValidationOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, ReadView } from './view.js';
@@ -55,7 +56,13 @@ async function runWriteTxn(
     await checkMayRead(context, call, leaves.filter(needsRead).map(stepSpan));
     checkNotLagging(context);
   }
-  const timeoutMs = writeTimeoutMs(leaves.flatMap((step) => (step.kind === 'delete' ? [step.span] : [])));
+  const ranges = deletedRanges(leaves);
+  if (ranges.length > 0) {
+    await checkDeleteLimits(context, call, ranges, async (view) =>
+      deletedRanges(leafSteps(await selectBranch(plan, ({ compare }) => allComparesHold(view, compare)))),
+    );
+  }
+  const timeoutMs = writeTimeoutMs(ranges);
   const { revision, path, results } = await context.backend
     .execute(command, context.backendCallOptions(call, timeoutMs))
     .catch(rethrowPutError);
@@ -68,10 +75,19 @@ async function runWriteTxn(
   if (results.length !== deletes.length) throw etcdErrors.timedOut;
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
   const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
-  const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
-  const respond = (): Promise<TxnResponse> => new TxnResponseBuilder(view, revision, deleted).buildResponse(branch);
+  const respond = (): Promise<TxnResponse> => {
+    const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
+    return new TxnResponseBuilder(view, revision, deleted).buildResponse(branch);
+  };
   const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
+}
+
+/** Deletes of one key do not count towards the limits of range deletes. */
+function deletedRanges(steps: readonly LeafStep[]): KeySpan[] {
+  return steps.flatMap((step) =>
+    step.kind === 'delete' && step.span !== undefined && !isOneKey(step.span) ? step.span : [],
+  );
 }
 
 function stepSpan(step: LeafStep): KeySpan | undefined {

@@ -5,9 +5,10 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KeyRecord, KeySpan, Revision } from '../../../kv/commands.js';
+import { smallResponseBytesMax } from '../../response-budget.js';
 import type { EtcdContext } from '../context.js';
 import type { EtcdCall } from '../service.js';
-import { isOneKey } from './keys.js';
+import { isOneKey, recordMemoryBytes } from './keys.js';
 
 /**
  * Thrown when the revision that a read chose as the latest has been compacted meanwhile. The read can start
@@ -32,8 +33,15 @@ interface WrittenSpan extends KeySpan {
   readonly revision: Revision | undefined;
 }
 
+export interface Page {
+  readonly records: readonly KeyRecord[];
+  readonly more: boolean;
+}
+
 const serializableConsistency = { kind: 'serializable' } as const;
 const pageRecordsMax = 10_000;
+/** One such page shows whether a response needs a turn. */
+const probeLimits = { pageBytesMax: 2 * smallResponseBytesMax };
 /** Counting millions of keys takes longer than the time limit of other steps. */
 const countTimeoutMs = 60_000;
 
@@ -67,6 +75,7 @@ export class ReadView {
     let left = limit;
     for (const segment of reverse ? segments.reverse() : segments) {
       for (let rest: SpanAtRevision | undefined = segment; rest !== undefined && left > 0;) {
+        await this.call.reservation?.waitForCapacity();
         const { records, more } = await this.readPage(rest, { reverse, keysOnly, limit: left });
         const last = records.at(-1)?.key;
         left -= records.length;
@@ -111,10 +120,7 @@ export class ReadView {
   }
 
   /** Reads one page at the segment's revision, without regard to the writes of a transaction. */
-  async readPage(
-    segment: SpanAtRevision,
-    { reverse, keysOnly, limit }: ScanOptions,
-  ): Promise<{ readonly records: readonly KeyRecord[]; readonly more: boolean }> {
+  async readPage(segment: SpanAtRevision, { reverse, keysOnly, limit }: ScanOptions): Promise<Page> {
     const { start, end, revision } = segment;
     const { backend } = this.context;
     const step = this.context.backendCallOptions(this.call);
@@ -124,10 +130,18 @@ export class ReadView {
       );
       return { records: record === undefined ? [] : [record], more: false };
     }
-    const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax) };
+    const scanLimits = this.call.reservation?.isLikelyToWait === true ? probeLimits : undefined;
+    const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax), scanLimits };
     return this.withCompactionCheck(
       backend.query({ kind: 'range', ...page, revision, consistency: serializableConsistency }, step),
     );
+  }
+
+  /** Reads a page that is sent on its own, as the whole of the call's reservation. Call it within `buildInTurn`. */
+  async readPageToSend(segment: SpanAtRevision, options: ScanOptions): Promise<Page> {
+    const page = await this.readPage(segment, options);
+    this.call.reservation?.resize(page.records.reduce((sum, record) => sum + recordMemoryBytes(record), 0));
+    return page;
   }
 
   private async withCompactionCheck<T>(reading: Promise<T>): Promise<T> {
@@ -145,8 +159,8 @@ export function spanAfter({ start, end }: KeySpan, key: ByteString, reverse: boo
 }
 
 /**
- * Runs `read` on the latest revision, and again if compaction overtakes it. A serializable read is local, but
- * never older than a revision that this node has reported.
+ * Runs `read` on the latest revision, and again if it has to wait for its turn or compaction overtakes it. A
+ * serializable read is local, but never older than a revision that this node has reported.
  */
 export async function readLatest<T>(
   context: EtcdContext,
@@ -154,19 +168,22 @@ export async function readLatest<T>(
   isSerializable: boolean,
   read: (view: ReadView) => Promise<T>,
 ): Promise<T> {
-  const { backend } = context;
-  for (;;) {
+  const findRevision = async (): Promise<Revision> => {
     if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
-    const revision = isSerializable
-      ? context.cluster().revision
-      : await backend.readIndex(context.backendCallOptions(call));
-    try {
-      return await read(new ReadView(context, call, revision, true));
-    } catch (error) {
-      if (!(error instanceof CompactedDuringReadError)) throw error;
-      context.reserveBytes(call, -call.reservedMemoryBytes);
+    return isSerializable ? context.cluster().revision : context.backend.readIndex(context.backendCallOptions(call));
+  };
+  let revision = await findRevision();
+  return context.buildInTurn(call, async () => {
+    for (;;) {
+      try {
+        return await read(new ReadView(context, call, revision, true));
+      } catch (error) {
+        if (!(error instanceof CompactedDuringReadError)) throw error;
+        context.reserveBytes(call, -call.reservedMemoryBytes);
+        revision = await findRevision();
+      }
     }
-  }
+  });
 }
 
 export async function awaitApplied(context: EtcdContext, call: EtcdCall, revision: Revision): Promise<void> {

@@ -23,7 +23,7 @@ import { awaitApplied, type ReadView } from './view.js';
  */
 const lagRevisionsMax = 5_000;
 /** Deleting the largest range takes a few seconds of CPU time, and on a busy machine more than `backendTimeoutMs`. */
-const rangeDeleteTimeoutMs = 45_000;
+export const rangeDeleteTimeoutMs = 45_000;
 
 export function toPutOperation(context: EtcdContext, request: Message<'PutRequest'>): PutOperation {
   const { key, value, lease, ignore_value, ignore_lease } = request;
@@ -62,7 +62,7 @@ export function checkNotLagging(context: EtcdContext): void {
 
 /**
  * Runs `read` once this node has applied a write. Any failure is reported as a timeout, because every other
- * error would tell the client that nothing was written.
+ * error would tell the client that nothing was written. `read` runs again if it has to wait for its turn.
  */
 export async function readAfterWrite<T>(
   context: EtcdContext,
@@ -72,7 +72,7 @@ export async function readAfterWrite<T>(
 ): Promise<T> {
   try {
     await awaitApplied(context, call, revision);
-    return await read();
+    return await context.buildInTurn(call, read);
   } catch {
     throw etcdErrors.timedOut;
   }

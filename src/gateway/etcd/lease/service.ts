@@ -30,8 +30,8 @@ export class LeaseService {
       'Lease.LeaseGrant': (request, call) => this.grant(request, call),
       'Lease.LeaseRevoke': (request, call) => this.revoke(request, call),
       'Lease.LeaseKeepAlive': (requests, call, out) => this.keepAliveBatcher.serve(requests, call, out),
-      'Lease.LeaseTimeToLive': (request, call) => this.timeToLive(request, call),
-      'Lease.LeaseLeases': (_request, call) => this.list(call),
+      'Lease.LeaseTimeToLive': (request, call) => this.context.buildInTurn(call, () => this.timeToLive(request, call)),
+      'Lease.LeaseLeases': (_request, call) => this.context.buildInTurn(call, () => this.list(call)),
     };
   }
 

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Transaction } from '../../../client/index.js';
 import { outcomeToJson, toTransactionOperation } from '../../../client/internal.js';
+import { mayWrite } from '../../../kv/commands.js';
 import { parseGuard, parseIdempotencyKey } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import { callParameters } from '../parameters.js';
@@ -59,6 +60,8 @@ export const transactionRoute = defineRoute({
     404: { description: 'A lease does not exist.' },
     ...idempotencyErrors,
   },
+  isReadOnly: ({ request, jsonBody }) =>
+    parseIdempotencyKey(request.headers) === undefined && !mayWrite(toTransactionOperation(jsonBody)),
   handle: runTransaction,
 });
 

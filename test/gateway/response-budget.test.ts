@@ -1,0 +1,87 @@
+// The turns of large responses.
+
+import { setImmediate as settle } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { mebibyte } from '../../src/base/settings.js';
+import { ResponseBudget, ResponseReservation, type ResponseOwner } from '../../src/gateway/response-budget.js';
+
+/** A budget with two turns. */
+function world() {
+  const timers = new Map<unknown, () => void>();
+  let lastHandle = 0;
+  const budget = new ResponseBudget(
+    {
+      clock: { nowMs: () => 0, wallMs: () => 0 },
+      timers: {
+        set: (_delayMs, run) => (timers.set(++lastHandle, run), lastHandle),
+        clear: (handle) => void timers.delete(handle),
+        defer: (run) => run(),
+      },
+    },
+    32 * mebibyte,
+  );
+  const built: string[] = [];
+  const start = (name: string, bytes: number, owner: Partial<ResponseOwner> = {}): ResponseReservation => {
+    const { signal } = new AbortController();
+    const reservation = new ResponseReservation(budget, { deadlineMs: Infinity, signal, ...owner });
+    const build = async (): Promise<void> => {
+      for (let size = 0; size < bytes; size += mebibyte) {
+        await reservation.waitForCapacity();
+        reservation.resize(Math.min(bytes, size + mebibyte));
+      }
+    };
+    reservation.run(build).then(
+      () => built.push(name),
+      ({ code }: { code: string }) => built.push(`${name} ${code}`),
+    );
+    return reservation;
+  };
+  const takeBuilt = (): Promise<string[]> => settle().then(() => built.splice(0).sort());
+  return { budget, timers, start, takeBuilt };
+}
+
+test('connections take turns, small responses pass, and slow readers stop counting', async () => {
+  const { start, takeBuilt, timers } = world();
+  const connection = {};
+  for (const name of 'abcdef') start(name, 4 * mebibyte, { connection });
+  start('other', 4 * mebibyte);
+  start('small', 100_000, { connection });
+  expect(await takeBuilt()).toEqual(['a', 'b', 'small']);
+  for (const run of [...timers.values()]) run();
+  expect(await takeBuilt()).toEqual(['c', 'other']);
+});
+
+test('responses that each exceed the budget are built one after another', async () => {
+  const { budget, start, takeBuilt, timers } = world();
+  const reservations = [...'abc'].map((name) => [name, start(name, 20 * mebibyte)] as const);
+  for (const [name, reservation] of reservations) {
+    expect(await takeBuilt()).toEqual([name]);
+    expect(budget.usedBytes.large).toBeLessThanOrEqual(27 * mebibyte);
+    reservation.release();
+  }
+  expect([budget.usedBytes, budget.buildCount, timers.size]).toEqual([{ large: 0, small: 0 }, 0, 0]);
+});
+
+test('small responses need a turn once their share is used up', async () => {
+  const { start, takeBuilt } = world();
+  start('large', 8 * mebibyte);
+  await takeBuilt();
+  for (let count = 0; count < 100; count++) start('small', mebibyte / 8);
+  expect(await takeBuilt()).toHaveLength(32);
+});
+
+test('a call that is cancelled or overdue leaves the queue', async () => {
+  const { start, takeBuilt, timers } = world();
+  const first = start('first', 8 * mebibyte);
+  await takeBuilt();
+  const controller = new AbortController();
+  start('cancelled', mebibyte, { signal: controller.signal });
+  start('late', mebibyte, { deadlineMs: 10 });
+  start('patient', mebibyte);
+  expect(await takeBuilt()).toEqual([]);
+  controller.abort();
+  [...timers.values()].at(-1)?.();
+  expect(await takeBuilt()).toEqual(['cancelled ABORTED', 'late TIMEOUT']);
+  first.release();
+  expect(await takeBuilt()).toEqual(['patient']);
+});
