@@ -33,6 +33,8 @@ export interface ConnectionListener {
   onRequest(stream: Http2Stream, head: RequestHead | undefined): void;
   /** There is new work for `step` or `takeOutput`. The listener must call them later, not from here. */
   onWork(): void;
+  /** The client has violated the protocol or a limit, which has ended the connection. */
+  onFailed?(error: ConnectionError): void;
 }
 
 /**
@@ -143,6 +145,7 @@ export class Http2Connection implements FrameHandler, StreamOwner {
       if (!(error instanceof ConnectionError)) throw error;
       this.queueGoAway(this.lastAcceptedId, error.code, error.message);
       this.end('failed');
+      this.listener.onFailed?.(error);
       return stepBytes;
     }
   }
@@ -195,7 +198,7 @@ export class Http2Connection implements FrameHandler, StreamOwner {
   }
 
   onData(streamId: number, data: Buffer, frameBytes: number, endsStream: boolean): void {
-    const stream = this.streams.find(streamId, 'DATA');
+    const stream = this.streams.findForData(streamId);
     this.receiveWindowBytes -= frameBytes;
     if (this.receiveWindowBytes < 0) {
       throw new ConnectionError('FLOW_CONTROL_ERROR', "DATA exceeds the connection's window");
@@ -210,7 +213,8 @@ export class Http2Connection implements FrameHandler, StreamOwner {
   }
 
   onReset(streamId: number): void {
-    const stream = this.streams.find(streamId, 'RST_STREAM');
+    // Some clients reset a stream that they have not opened (grpc/grpc#38758, hyperium/h2#875), and etcd ignores that.
+    const stream = this.streams.open.get(streamId);
     this.resets.spend(1, this.nowMs);
     if (stream !== undefined) this.closeStream(stream, false);
   }
@@ -239,7 +243,7 @@ export class Http2Connection implements FrameHandler, StreamOwner {
       if (this.sender.connectionWindowBytes <= windowBytesMax) return;
       throw new ConnectionError('FLOW_CONTROL_ERROR', `the connection's window exceeds ${windowBytesMax} bytes`);
     }
-    const stream = this.streams.find(streamId, 'WINDOW_UPDATE');
+    const stream = this.streams.open.get(streamId);
     if (stream === undefined) return;
     stream.outbox.windowOffset += bytes;
     if (bytes === 0) this.failStream(streamId, 'PROTOCOL_ERROR');

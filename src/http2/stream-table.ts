@@ -14,10 +14,10 @@ export class StreamTable {
   private highestForgottenId = 0;
 
   /** Returns `undefined` for a closed stream. Throws a `ConnectionError` for one that was never opened. */
-  find(id: number, frameName: string): Http2Stream | undefined {
+  findForData(id: number): Http2Stream | undefined {
     const stream = this.open.get(id);
     if (stream !== undefined || (id <= this.highestId && id % 2 === 1)) return stream;
-    throw new ConnectionError('PROTOCOL_ERROR', `${frameName} is not allowed on the idle stream ${id}`);
+    throw new ConnectionError('PROTOCOL_ERROR', `DATA is not allowed on the idle stream ${id}`);
   }
 
   /** Records that the server has closed a stream on which the client may still be sending. */

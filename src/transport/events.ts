@@ -34,5 +34,7 @@ export type TransportEvent =
   | { readonly kind: 'trustLost'; readonly closed: number }
   /** A graceful stop went on although connections still had requests or unsent responses. */
   | { readonly kind: 'drainTimedOut'; readonly connections: number; readonly timeoutMs: number }
+  /** A gRPC client violated HTTP/2 or one of its limits, and its connection was closed. */
+  | { readonly kind: 'grpcProtocolError'; readonly address: string; readonly code: string; readonly reason: string }
   | { readonly kind: 'httpServerFailed'; readonly error: string }
   | { readonly kind: 'httpRequestFailed'; readonly path: string; readonly error: string };

@@ -64,7 +64,9 @@ async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, t
       stream?.(call, out)
     ),
   } as EtcdServer;
+  const events: unknown[] = [];
   const grpc = new GrpcServer({
+    report: (event) => events.push(event),
     server,
     clock: systemClock,
     limits: { prefaceTimeoutMs: 60_000, ...limits },
@@ -78,7 +80,7 @@ async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, t
     cleanups.push(() => session.destroy());
     return session;
   };
-  return { calls, dial, grpc, sockets, port: node.port };
+  return { calls, events, dial, grpc, sockets, port: node.port };
 }
 
 /** A client that sends raw bytes. `received` describes the frames that have arrived. */
@@ -292,6 +294,14 @@ test.for([1, 40])('large puts that wait on %i connections cost only their excess
   await until(() => outcomes.length === waitingCount, 'the waiting puts');
   expect(new Set(outcomes)).toEqual(new Set(['0']));
   for (const session of sessions) expect(await call(session, large)).toBe('0');
+});
+
+test('a protocol error is reported with its cause', async () => {
+  const { port, events } = await serve();
+  await dialRaw(port, Buffer.concat([prefaceAndPut, wire.reset(7), wire.data(9, 'a')]));
+  await until(() => events.length > 0, 'the report');
+  const reason = 'DATA is not allowed on the idle stream 9';
+  expect(events).toEqual([{ kind: 'grpcProtocolError', address: '127.0.0.1', code: 'PROTOCOL_ERROR', reason }]);
 });
 
 test('a large request that stops arriving times out', async () => {

@@ -57,6 +57,7 @@ test.each<[string, Flood, number]>([
   ['empty DATA', repeat(data(1, '')), 10_000],
   ['empty CONTINUATION', (id) => [frame(id === 10_001 ? 'HEADERS' : 'CONTINUATION', 0, 10_001)], 0],
   ['resets by the client', (id) => [headers(id), reset(id)], 65_536],
+  ['resets of idle streams', (id) => [reset(id)], 65_536],
   ['resets of one stream', repeat(reset(1)), 65_536],
   ['resets that the server is made to send', (id) => [headers(id), windowUpdate(id, 0)], 65_536],
   ['malformed requests', (id) => [frame('HEADERS', endHeaders, id)], 65_536],

@@ -8,6 +8,9 @@ import type { EtcdCall, EtcdServer } from './service.js';
 
 const typeLabels = { unary: 'unary', serverStream: 'server_stream', bidi: 'bidi_stream' } as const;
 
+/** These wait for another client. etcd's alert on slow requests covers all unary calls, and would fire for them. */
+const waitingMethods: ReadonlySet<MethodName> = new Set(['Lock.Lock', 'Election.Campaign']);
+
 const codeLabels: Readonly<Record<GrpcCode, string>> = {
   [grpcCodes.OK]: 'OK',
   [grpcCodes.CANCELLED]: 'Canceled',
@@ -40,7 +43,8 @@ export function withCallMetrics(server: EtcdServer, metrics: EtcdMetrics, clock:
       const nowMs = clock.nowMs();
       // The client of a cancelled call never sees the handler's status.
       const cancelCode = nowMs >= call.deadlineMs ? grpcCodes.DEADLINE_EXCEEDED : grpcCodes.CANCELLED;
-      metrics.recordCall(labelsByMethod[name], codeLabels[call.isCancelled ? cancelCode : code], nowMs - startMs);
+      const durationMs = waitingMethods.has(name) ? undefined : nowMs - startMs;
+      metrics.recordCall(labelsByMethod[name], codeLabels[call.isCancelled ? cancelCode : code], durationMs);
     };
     const serving = serve();
     serving.then(

@@ -113,6 +113,7 @@ async function loadEtcdServers(
   const measured = metrics === undefined ? server : withCallMetrics(server, metrics, backend.env.clock);
   const grpc = new GrpcServer({
     server: measured,
+    report,
     clock: backend.env.clock,
     classifyClient: (principal) => backend.classifyClient(principal),
   });

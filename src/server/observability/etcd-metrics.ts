@@ -41,7 +41,7 @@ export class EtcdMetrics {
     });
     this.callDurations = new Histogram({
       name: 'grpc_server_handling_seconds',
-      help: 'Duration of the calls of the etcd API.',
+      help: 'Duration of the calls of the etcd API, except Lock and Campaign, which wait by design.',
       labelNames: methodLabelNames,
       registers,
     });
@@ -55,10 +55,10 @@ export class EtcdMetrics {
     this.timer = timers.set(roundTripSampleMs, () => this.sampleRoundTrips());
   }
 
-  /** `code` is the name of the status in Go, such as `InvalidArgument`. */
-  recordCall(method: GrpcMethodLabels, code: string, durationMs: Millis): void {
+  /** `code` is the name of the status in Go, such as `InvalidArgument`. A call without a duration is only counted. */
+  recordCall(method: GrpcMethodLabels, code: string, durationMs: Millis | undefined): void {
     this.handledCalls.inc({ grpc_code: code, ...method });
-    this.callDurations.observe(method, durationMs / 1_000);
+    if (durationMs !== undefined) this.callDurations.observe(method, durationMs / 1_000);
   }
 
   stop(): void {

@@ -513,6 +513,11 @@ const logMessages = {
     text: ({ connections, timeoutMs }) =>
       `stopping although ${connections} HTTP or gRPC connections are still busy after ${timeoutMs} ms; their calls will fail`,
   },
+  grpcProtocolError: {
+    level: 'warn',
+    text: ({ address, code, reason }) => `closed the gRPC connection from ${address} with ${code}: ${reason}`,
+    isUnauthenticated: true,
+  },
   httpRequestFailed: { level: 'error', text: () => 'HTTP request failed', isUnauthenticated: true },
   // Snapshots.
   snapshotSendBegun: {

@@ -1,7 +1,7 @@
 // Serves gRPC on HTTP/2 connections. It admits connections and calls, enforces deadlines, and turns each stream into
 // a call. Bad input ends only its own call or connection.
 
-import type { ClientKind, Clock, ConnectionSlotUsage } from '../../../base/env.js';
+import type { ClientKind, Clock, ConnectionSlotUsage, EventReporter } from '../../../base/env.js';
 import { clientAddress } from '../../../base/http.js';
 import { Http2Connection, type ConnectionListener } from '../../../http2/connection.js';
 import type { RequestHead } from '../../../http2/fields.js';
@@ -9,6 +9,7 @@ import { encodeHeaderBlock } from '../../../http2/hpack.js';
 import { http2Limits } from '../../../http2/limits.js';
 import type { Http2Stream } from '../../../http2/stream.js';
 import { toPrincipal, type Principal } from '../../../server/api/caller.js';
+import type { TransportEvent } from '../../../transport/events.js';
 import type { Http2Socket } from '../../../transport/http2-socket.js';
 import { ConnectionSlots } from '../auth/connection-slots.js';
 import { EtcdError, etcdErrors, grpcCodes, originRejectedError, toEtcdError } from '../errors.js';
@@ -20,6 +21,7 @@ import { compressionUnsupportedError, parseTimeout } from './framing.js';
 export interface GrpcServerOptions {
   readonly server: EtcdServer;
   readonly clock: Clock;
+  readonly report?: EventReporter<TransportEvent>;
   /** Default: every caller is a user. */
   readonly classifyClient?: (principal: Principal) => ClientKind;
   /** Overrides for tests. */
@@ -88,6 +90,8 @@ export class GrpcServer {
       onReady: () => this.admit(client),
       onRequest: (stream, head) => this.onRequest(client, stream, head),
       onWork: () => socket.wake(),
+      onFailed: ({ code, message: reason }) =>
+        this.options.report?.({ kind: 'grpcProtocolError', address: socket.remote.address, code, reason }),
     };
     const client: ClientConnection = {
       socket,
