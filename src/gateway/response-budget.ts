@@ -37,8 +37,16 @@ export interface ResponseOwner {
 }
 
 interface Waiter {
+  readonly connection: object;
   /** `undefined` once the call has given up. */
   start: (() => void) | undefined;
+}
+
+/** A connection with responses that have been unsent for `slowReaderAfterMs`. */
+interface SlowConnection {
+  overdueBytes: number;
+  /** The calls whose turn came while it had too many such bytes. */
+  readonly skippedWaiters: Set<Waiter>;
 }
 
 /** The memory for the responses of one API. Calls use it through a `ResponseReservation`. */
@@ -51,6 +59,7 @@ export class ResponseBudget {
   readonly smallBytesMax: number;
   private readonly largeBytesMax: number;
   private readonly waiters = new FairQueue<Waiter, object>();
+  private readonly slowConnections = new WeakMap<object, SlowConnection>();
   private abandonedCount = 0;
   private readonly pausedBuilds = new Map<ResponseReservation, () => void>();
   /** The one response that may grow beyond the budget, so that half-built responses cannot deadlock. */
@@ -62,9 +71,25 @@ export class ResponseBudget {
     this.smallBytesMax = bufferedBytesMax / 8;
   }
 
-  /** Never true while a call waits, because `resumeWaiters` hands out every free turn at once. */
+  /** Never true while a call is queued, because `resumeWaiters` hands out every free turn at once. */
   get hasFreeTurn(): boolean {
     return this.usedBytes.large + turnBytes <= this.largeBytesMax;
+  }
+
+  /** Whether the connection must read its earlier responses before it gets more. */
+  isBacklogged(connection: object): boolean {
+    return (this.slowConnections.get(connection)?.overdueBytes ?? 0) >= turnBytes;
+  }
+
+  /** Negative once they have been sent. */
+  addOverdueBytes(connection: object, bytes: number): void {
+    const slow = this.slowConnections.get(connection) ?? { overdueBytes: 0, skippedWaiters: new Set() };
+    this.slowConnections.set(connection, slow);
+    slow.overdueBytes += bytes;
+    if (this.isBacklogged(connection)) return;
+    for (const waiter of slow.skippedWaiters) this.waiters.add(connection, waiter);
+    slow.skippedWaiters.clear();
+    this.resumeWaiters();
   }
 
   /** Calls `takeTurn` as soon as a turn is free for this call, and then resolves. */
@@ -83,6 +108,7 @@ export class ResponseBudget {
         reject(signal.aborted ? abortedError : timeoutError);
       };
       const waiter: Waiter = {
+        connection,
         start: () => {
           stopWaiting();
           takeTurn();
@@ -121,12 +147,15 @@ export class ResponseBudget {
     while (this.waiters.size > 0 && this.hasFreeTurn) {
       const [waiter] = this.waiters.take(1);
       if (waiter?.start === undefined) this.abandonedCount--;
+      else if (this.isBacklogged(waiter.connection))
+        this.slowConnections.get(waiter.connection)?.skippedWaiters.add(waiter);
       else waiter.start();
     }
   }
 
   /** Abandoned waiters are removed in bulk, because a connection that closes abandons thousands at once. */
   private abandon(waiter: Waiter): void {
+    if (this.slowConnections.get(waiter.connection)?.skippedWaiters.delete(waiter) === true) return;
     waiter.start = undefined;
     if (2 * ++this.abandonedCount < this.waiters.size) return;
     this.waiters.takeMatching(({ start }) => start === undefined);
@@ -141,6 +170,7 @@ export class ResponseReservation {
   private share: 'small' | 'large' = 'small';
   private bytes = 0;
   private countedBytes = 0;
+  private overdueBytes = 0;
   private slowReaderTimer: TimerHandle | undefined;
 
   constructor(budget: ResponseBudget, owner: ResponseOwner) {
@@ -184,6 +214,7 @@ export class ResponseReservation {
     this.bytes = bytes;
     if (this.share === 'small') {
       if (bytes <= uncountedResponseBytesMax) return;
+      if (budget.isBacklogged(this.connection)) throw noTurnError;
       const freeBytes = budget.smallBytesMax - budget.usedBytes.small + this.countedBytes;
       if (bytes <= Math.min(smallResponseBytesMax, freeBytes)) return this.count('small', bytes);
       if (!budget.hasFreeTurn) throw noTurnError;
@@ -198,7 +229,16 @@ export class ResponseReservation {
 
   /** Call it when the response has been sent or discarded. */
   release(): void {
-    this.bytes = 0;
+    if (this.overdueBytes > 0) this.budget.addOverdueBytes(this.connection, -this.overdueBytes);
+    this.bytes = this.overdueBytes = 0;
+    this.stopCounting();
+  }
+
+  private get connection(): object {
+    return this.owner.connection ?? this.owner;
+  }
+
+  private stopCounting(): void {
     if (this.countedBytes === 0) return;
     if (this.slowReaderTimer !== undefined) this.budget.env.timers.clear(this.slowReaderTimer);
     this.slowReaderTimer = undefined;
@@ -209,7 +249,11 @@ export class ResponseReservation {
   private onBuilt(): void {
     if (this.bytes <= uncountedResponseBytesMax) return this.release();
     this.count(this.share, this.bytes);
-    this.slowReaderTimer = this.budget.env.timers.set(slowReaderAfterMs, () => this.release());
+    this.slowReaderTimer = this.budget.env.timers.set(slowReaderAfterMs, () => {
+      this.overdueBytes = this.bytes;
+      this.budget.addOverdueBytes(this.connection, this.overdueBytes);
+      this.stopCounting();
+    });
     this.budget.resumeWaiters();
   }
 

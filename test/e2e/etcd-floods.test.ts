@@ -75,10 +75,17 @@ const floods: Record<string, (session: ClientHttp2Session) => Promise<unknown>> 
     for (const stream of streams) stream.end(request, () => stream.close(constants.NGHTTP2_CANCEL));
     return Promise.all(streams.map(closed));
   },
-  'large responses that are never read': (session) => {
+  'large responses that are never read': async (session) => {
     const request = encodeFrame('RangeRequest', { key: 'large' });
-    times(2_000, () => open(session, 'KV/Range').end(request));
-    return until(() => session.destroyed, 'the node to close the connection');
+    const streams = times(2_000, () => open(session, 'KV/Range').end(request));
+    const countStarted = (): number => streams.filter(({ readableLength }) => readableLength > 0).length;
+    await until(() => countStarted() > 0, 'the first response');
+    const body = JSON.stringify({ key: btoa('large') });
+    const read = async (): Promise<string> =>
+      (await fetch(`http://${leader.address}/v3/kv/range`, { method: 'POST', body })).text();
+    await until(async () => (await read()).length > large.length, 'a large response for another client');
+    expect(countStarted() * large.length).toBeLessThan(bufferedBytesMax);
+    expect(session.destroyed).toBe(false);
   },
   'watches that are never read': async (session) => {
     const request = encodeFrame('WatchRequest', { create_request: { key: 'large', start_revision: 1 } });

@@ -40,15 +40,28 @@ function world() {
   return { budget, timers, start, takeBuilt };
 }
 
-test('connections take turns, small responses pass, and slow readers stop counting', async () => {
-  const { start, takeBuilt, timers } = world();
+test('connections take turns, and small responses pass', async () => {
+  const { start, takeBuilt } = world();
   const connection = {};
-  for (const name of 'abcdef') start(name, 4 * mebibyte, { connection });
+  const reservations = [...'abcdef'].map((name) => start(name, 4 * mebibyte, { connection }));
   start('other', 4 * mebibyte);
   start('small', 100_000, { connection });
   expect(await takeBuilt()).toEqual(['a', 'b', 'small']);
-  for (const run of [...timers.values()]) run();
+  for (const sent of reservations.slice(0, 2)) sent.release();
   expect(await takeBuilt()).toEqual(['c', 'other']);
+});
+
+test('a connection that does not read soon delays only itself', async () => {
+  const { start, takeBuilt, timers } = world();
+  const connection = {};
+  const reservations = [...'abc'].map((name) => start(name, 4 * mebibyte, { connection }));
+  start('other', 4 * mebibyte);
+  expect(await takeBuilt()).toEqual(['a', 'b']);
+  for (const run of [...timers.values()]) run();
+  start('d', mebibyte, { connection });
+  expect(await takeBuilt()).toEqual(['other']);
+  for (const sent of reservations.slice(0, 2)) sent.release();
+  expect(await takeBuilt()).toEqual(['c']);
 });
 
 test('responses that each exceed the budget are built one after another', async () => {

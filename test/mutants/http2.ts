@@ -49,8 +49,8 @@ const rows: readonly (readonly [
   [
     'resets by the client are free',
     'http2/connection.ts',
-    "'RST_STREAM');\n    this.resets.spend(1, this.nowMs);",
-    "'RST_STREAM');",
+    'open.get(streamId);\n    this.resets.spend(1, this.nowMs);',
+    'open.get(streamId);',
     floods,
     'a flood of resets by the client ends the connection',
   ],
