@@ -80,6 +80,7 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   accessItems: (value) => value === undefined || isCount(value),
   isAccessEnabled: (value) => value === undefined || typeof value === 'boolean',
   salvage: (value) => value === undefined || isSalvageSummary(value),
+  ttlLeases: (value) => value === undefined || typeof value === 'string',
 };
 
 const fieldNames = Object.keys(fieldValidators) as (keyof BackupHeader)[];

@@ -189,6 +189,8 @@ export interface MutateStep {
   readonly key: ByteString;
   readonly how: 'increment' | 'min' | 'max' | 'append';
   readonly operand: Uint8Array;
+  /** The lease of the key if this step creates it. */
+  readonly leaseId?: LeaseId;
 }
 
 /** Creates a unique sequential key: the prefix followed by the position of the write (sequential-keys.ts). */
@@ -301,6 +303,11 @@ export interface GrantLeaseOperation {
   readonly ttlMs: number;
   /** Every principal may use the lease, and its TTL may reach `kvLimits.sharedLeaseTtlMsMax`. */
   readonly shared?: true;
+  /**
+   * Marks a TTL lease, which holds keys with a TTL. They are data, so backups and mirrors keep them. An ordinary lease
+   * holds the keys of a running process, such as its locks. A TTL lease cannot be `shared`.
+   */
+  readonly holdsTtlKeys?: true;
 }
 
 /** Renews each of these leases that exists. The result counts the renewed leases. */
@@ -595,6 +602,13 @@ export const kvLimits = {
   leaseKeyBytesMax: 4 * 1_048_576,
   /** Estimated bytes of all leases with their keys. */
   leaseTableBytesMax: 128 * 1_048_576,
+  /**
+   * How far ordinary leases may exceed `leasesMax`, `leaseTableBytesMax` and a user's limit while TTL leases fill them
+   * (tables/lease-capacity.ts).
+   */
+  reservedLeases: 10_000,
+  reservedLeaseBytes: 16 * 1_048_576,
+  reservedUserLeases: 2_500,
   /** Leases that one command may renew. */
   keptLeasesMax: 1_000,
   /** The highest revision that `raiseRevision` accepts. Leaves 2^51 revisions for writes and restores. */

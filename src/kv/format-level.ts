@@ -17,9 +17,10 @@ import {
 /**
  * Command features that were introduced at a later level than the command itself. `etcdOption` stands for the
  * flags, the `readable` step and the large values that the etcd API needs. `slidingLogin` stands for
- * logins that are extended while they are used, and for their extensions.
+ * logins that are extended while they are used, and for their extensions. `ttlLease` stands for the mark of a lease that
+ * holds keys with a TTL, and for the lease of a mutation.
  */
-export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption' | 'slidingLogin';
+export type CommandFeature = 'putWithLease' | 'guard' | 'etcdOption' | 'slidingLogin' | 'ttlLease';
 
 /**
  * Everything that can be rejected because of the format level: client operations, their later features, and
@@ -50,7 +51,7 @@ export type CommandLevels = Readonly<
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 10 } as const;
+export const formatLevels = { min: 1, max: 11 } as const;
 
 /**
  * Software below this level assumes that the bootstrap members never change. Membership entries themselves
@@ -92,6 +93,7 @@ export const commandLevels: CommandLevels = {
   slidingLogin: 10,
   largeBulkDelete: 10,
   renewalRights: 10,
+  ttlLease: 11,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,
@@ -179,7 +181,10 @@ function findNewestOption(part: ClientOperation | TransactionStep): CommandFeatu
       return part.bulk === true ? 'etcdOption' : undefined;
     case 'compact':
       return part.keepsChanges === true ? 'etcdOption' : undefined;
+    case 'mutate':
+      return part.leaseId === undefined ? undefined : 'ttlLease';
     case 'grantLease':
+      if (part.holdsTtlKeys === true) return 'ttlLease';
       return part.shared === true ? 'etcdOption' : undefined;
     case 'transaction':
       return part.compare.some((one) => one.kind === 'value' && isLargeValue(one.value)) ? 'etcdOption' : undefined;
@@ -190,7 +195,6 @@ function findNewestOption(part: ClientOperation | TransactionStep): CommandFeatu
     case 'delete':
     case 'get':
     case 'keepLeases':
-    case 'mutate':
     case 'raiseRevision':
     case 'range':
     case 'readable':

@@ -8,6 +8,7 @@ import {
   type ClientOperation,
   type Compare,
   type KeyRecord,
+  type LeaseId,
   type MutateStep,
   type PutOperation,
   type TransactionOperation,
@@ -20,10 +21,11 @@ import { integerBytesMax, applyMutation, mutationType } from './operations/trans
 import { isSpan, type LeafStep } from './operations/transactions/walk.js';
 import type { LatestKeyMeta } from './records/schema.js';
 
-/** The current state. Both methods return `undefined` for a missing key. */
+/** The current state. The methods for keys return `undefined` for a missing key. */
 export interface CurrentKeyReader {
   latestMetaIfLive(key: ByteString): LatestKeyMeta | undefined;
   get(key: ByteString): KeyRecord | undefined;
+  isTtlLease(id: LeaseId): boolean;
 }
 
 /** What an operation would do to the current state. Sizes are negative if the data shrinks. */
@@ -34,7 +36,7 @@ export interface DataGrowthEstimate {
   readonly worstCaseBytes: number;
   /** It deletes an existing key, or a range. */
   readonly hasDeletes: boolean;
-  /** Every value that it writes is attached to a lease. */
+  /** Every value that it writes is attached to an ordinary lease, as the key of a lock is. */
   readonly areAllWritesLeased: boolean;
   /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
   readonly hasGuardCompare: boolean;
@@ -135,7 +137,7 @@ class GrowthEstimator {
       case 'put':
         return this.estimatePut(step);
       case 'putStamped':
-        this.areAllWritesLeased &&= step.leaseId !== undefined;
+        this.areAllWritesLeased &&= this.isOrdinaryLease(step.leaseId);
         return stepGrowthBytesMax(step);
       case 'mutate':
         return this.estimateMutation(step);
@@ -153,10 +155,15 @@ class GrowthEstimator {
     }
   }
 
+  /** An unknown lease counts as ordinary, because a lock sends its key without waiting for its grant. */
+  private isOrdinaryLease(id: LeaseId = 0): boolean {
+    return id !== 0 && !this.source.isTtlLease(id);
+  }
+
   private estimatePut(step: PutOperation): number {
     const head = this.source.latestMetaIfLive(step.key);
     this.writtenKeys.add(step.key);
-    this.areAllWritesLeased &&= step.leaseId !== undefined;
+    this.areAllWritesLeased &&= this.isOrdinaryLease(step.keepLease === true ? head?.leaseId : step.leaseId);
     if (step.keepValue === true || (this.branchesToEstimate === 'selected' && !conditionHolds(step.condition, head)))
       return 0;
     return head === undefined ? stepGrowthBytesMax(step) : step.value.length - head.valueBytes;

@@ -66,6 +66,7 @@ import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './st
 import type { AppliedConfiguration } from './tables/configuration.js';
 import { Tables, type TableKinds, type TableName } from './tables/index.js';
 import { loadTables } from './tables/load.js';
+import type { LeaseUsage } from './tables/lease-capacity.js';
 import type { Lease } from './tables/leases.js';
 import type { RevisionTime } from './tables/revision-times.js';
 
@@ -285,6 +286,19 @@ export class StateMachine {
   /** The TTL with which a lease was granted. It never changes, so it can be read while an entry is partly applied. */
   findLeaseTtlMs(id: LeaseId): number | undefined {
     return this.tables.leases.get(id)?.ttlMs;
+  }
+
+  isTtlLease(id: LeaseId): boolean {
+    return this.tables.leases.get(id)?.holdsTtlKeys === true;
+  }
+
+  leaseCount(kind: 'ordinary' | 'ttl'): number {
+    return this.tables.leases.capacity.countOfKind(kind === 'ttl');
+  }
+
+  /** The limit on leases, of the cluster or of a user, that is closest to being reached. */
+  get leaseUsage(): LeaseUsage {
+    return this.tables.leases.capacity.highestUsage((user) => this.tables.access.leaseLimitOf(user));
   }
 
   /** Whether a renewal by the principal would be applied now. */

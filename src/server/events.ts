@@ -120,6 +120,13 @@ type FileEvent =
    * Client certificates are required, now or after the next restart, so leases without an owner are revoked.
    */
   | { readonly kind: 'anonymousLeasesEnd'; readonly leases: number; readonly isAtRestart: boolean }
+  /** The node has restored a backup. The counts are of the keys that had a TTL or a lease. */
+  | {
+      readonly kind: 'backupRestored';
+      readonly keptKeys: number;
+      readonly expiredKeys: number;
+      readonly leasedKeys: number;
+    }
   /** `--recover-access` has written a root token to `path`. */
   | {
       readonly kind: 'accessRecovered';

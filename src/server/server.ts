@@ -643,7 +643,7 @@ async function prepareMember(
     if (accessChanges !== undefined) denyAccessUntilMember(disk);
     if (backup !== undefined) {
       const otherMemberIds = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
-      await restoreNode({
+      const leasedKeyCounts = await restoreNode({
         disk,
         stores,
         entropy: systemEntropy,
@@ -655,6 +655,7 @@ async function prepareMember(
         initialAccess: accessChanges,
         plan: restorePlan,
       });
+      report({ kind: 'backupRestored', ...leasedKeyCounts });
     }
     checkNoUnfinishedRestore(disk);
     if (join !== undefined && readLocalMember(disk) === undefined) {

@@ -54,6 +54,8 @@ export const wireLimits = {
   /** Bytes of keys and values in one page of a range. */
   pageBytesMax: 1_048_576,
   pageRecordsMax: 10_000,
+  /** The leases in one request for their time left. With the longest keys, the request has a mebibyte. */
+  leaseTimesMax: 256,
   /** Credit that a client may give a stream at once. */
   streamCreditBytesMax: 16 * 1_048_576,
   /** The argument that opens a stream. */

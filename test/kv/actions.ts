@@ -98,6 +98,7 @@ const operationOf: fc.Arbitrary<ClientOperation> = fc.oneof(
     weight: 3,
     arbitrary: fc.oneof(
       fc.constant<ClientOperation>({ kind: 'beginRevisions' }),
+      leaseIdOf.map((leaseId): ClientOperation => ({ kind: 'grantLease', leaseId, ttlMs: 30_000, holdsTtlKeys: true })),
       spanOf.map((span): ClientOperation => ({ kind: 'deleteRange', ...span, bulk: true })),
       leaseIdOf.map((leaseId): ClientOperation => ({
         kind: 'grantLease',

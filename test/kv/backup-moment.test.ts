@@ -33,7 +33,7 @@ function restore({ state, parts }: Saved, plan: RestorePlan, batchBytes = 1_000_
       if (writer.batchBytes >= batchBytes) writeTo(store, writer.takeBatch());
     }
   }
-  while (writer.deleteLeasedKeys()) writeTo(store, writer.takeBatch());
+  while (writer.settleLeases()) writeTo(store, writer.takeBatch());
   writer.end();
   writeTo(store, writer.takeBatch());
   bench.machine = openMachine(store);

@@ -29,7 +29,7 @@ function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStor
       if (writer.batchBytes >= batchBytes) writeTo(store, writer.takeBatch());
     }
   }
-  while (writer.deleteLeasedKeys()) writeTo(store, writer.takeBatch());
+  while (writer.settleLeases()) writeTo(store, writer.takeBatch());
   const restored = writer.end();
   writeTo(store, writer.takeBatch());
   return { store, restored };

@@ -62,7 +62,7 @@ function restoreOf(source: FakeStore): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.addPart(part);
-  writer.deleteLeasedKeys();
+  writer.settleLeases();
   writer.end();
   writeTo(store, writer.takeBatch());
   return store;

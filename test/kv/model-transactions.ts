@@ -70,7 +70,7 @@ export function runTransaction(
       }
       if (step.kind === 'put' && (step.keepValue ?? step.keepLease) === true && !before.has(step.key)) {
         refusal = { code: 'INVALID_ARGUMENT', step: steps.length };
-      } else if ('leaseId' in step && step.leaseId !== undefined) {
+      } else if ('leaseId' in step && step.leaseId !== undefined && !(step.kind === 'mutate' && before.has(step.key))) {
         const lease = past.leases.get(step.leaseId);
         if (lease === undefined) refusal = { code: 'LEASE_NOT_FOUND', step: steps.length };
         else if (lease.owner !== undefined && lease.owner !== '*' && lease.owner !== principal)
@@ -108,7 +108,11 @@ export function runTransaction(
       const value = (step.keepValue === true ? old?.value : undefined) ?? step.value;
       write(step.key, value, step.keepLease === true ? old?.leaseId : step.leaseId);
     } else if (step.kind === 'mutate') {
-      const record = write(step.key, mutate(step, before.get(step.key)) ?? step.operand, before.get(step.key)?.leaseId);
+      const record = write(
+        step.key,
+        mutate(step, before.get(step.key)) ?? step.operand,
+        before.get(step.key)?.leaseId ?? step.leaseId,
+      );
       results.push({ count: 0, more: false, records: [record] });
     } else if (step.kind === 'putStamped') {
       const stamp = `${hex(revision + 1, 16)}${hex(written.length, 4)}`;
@@ -223,6 +227,12 @@ export function transactionOf(
       fc.record({ kind: fc.constant('put' as const), key: leasedKey, value, leaseId }),
       fc.oneof(
         keepingPutOf(leasedKey, value, leaseId),
+        fc.record({ key: leasedKey, leaseId }).map((given): TransactionStep => ({
+          kind: 'mutate',
+          how: 'increment',
+          operand: Uint8Array.of(0x31),
+          ...given,
+        })),
         span.map((one) => ({ kind: 'deleteRange' as const, ...one, bulk: true as const })),
         revision.map((at) => ({ kind: 'readable' as const, revision: Math.max(1, at) })),
       ),

@@ -17,6 +17,7 @@ interface ModelSession {
 }
 
 interface ModelLease {
+  readonly holdsTtlKeys: boolean;
   readonly ttlMs: number;
   readonly deadlineMs: number;
   /** As for a session. */
@@ -177,10 +178,10 @@ export class KvModel {
       return { ...this.result('OK'), count: written.length, path };
     }
     if (operation.kind === 'grantLease') {
-      const { leaseId, ttlMs } = operation;
+      const { leaseId, ttlMs, holdsTtlKeys = false } = operation;
       if (this.leases.has(leaseId)) return this.result('CONFLICT');
       const owner = operation.shared === true ? '*' : principal;
-      this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner });
+      this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner, holdsTtlKeys });
       return this.result('OK');
     }
     if (operation.kind === 'keepLeases') {

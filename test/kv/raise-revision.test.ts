@@ -97,7 +97,7 @@ function restored(source: FakeStore): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.addPart(part);
-  expect(writer.deleteLeasedKeys()).toBe(false);
+  expect(writer.settleLeases()).toBe(false);
   writer.end();
   writeTo(store, writer.takeBatch());
   return store;

@@ -86,6 +86,7 @@ describe('operations', () => {
       'etcdOption',
       'slidingLogin',
       'renewalRights',
+      'ttlLease',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

@@ -384,13 +384,14 @@ class World {
   private checkLeases(): void {
     const { machine, twin: model } = this;
     const records = [...(model.history[model.revision]?.values() ?? [])];
-    const expected = [...model.leases].map(([id, { ttlMs, deadlineMs, owner }]) => {
+    const expected = [...model.leases].map(([id, lease]) => {
       const keys = records.filter(({ leaseId }) => leaseId === id).map(({ key }) => key);
-      return { id, ttlMs, deadlineMs, owner, keys: keys.sort() };
+      return { id, ...lease, keys: keys.sort() };
     });
     const found = assertDefined(machine.leasesAfter(0, Infinity), 'the leases').map(
-      ({ id, ttlMs, deadlineMs, owner, keys }) => ({
+      ({ id, ttlMs, deadlineMs, owner, keys, holdsTtlKeys }) => ({
         id,
+        holdsTtlKeys,
         ttlMs,
         deadlineMs,
         owner,

@@ -69,11 +69,12 @@ interface Bench {
   readonly leases: AnonymousLeaseRevoker;
 }
 
-/** A leader with three leases, two of them anonymous. */
+/** A leader with three ordinary leases, two of them anonymous, and an anonymous TTL lease that must stay. */
 function bench(directory: string, allowsAnonymous: boolean, facts: { level?: number; role?: string } = {}): Bench {
   const { level = commandLevels.principal, role = 'leader' } = facts;
   const table = new LeaseTable();
   for (const id of [1, 2, 3]) table.grant(id, 1_000, 0, id === 2 ? 'kvorum://shop/user/orders' : undefined);
+  table.grant(9, 1_000, 0, undefined, true);
   const requested: string[] = [];
   const reported: NodeEvent[] = [];
   let poll = (): void => undefined;

@@ -149,8 +149,8 @@ describe('an online backup', () => {
     const reader = world.open();
     world.confirm();
     world.settle();
-    // The applied record, the revision timestamps and their end, and the start of history.
-    expect(pages).toBe(4);
+    // The applied record, the TTL leases, the revision timestamps and their end, and the start of history.
+    expect(pages).toBe(5);
     readAll(world, reader);
     expect(keysOf(reader)).toHaveLength(3_000);
     expect(pages).toBeGreaterThan(6);

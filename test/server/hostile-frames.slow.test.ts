@@ -99,6 +99,7 @@ const frames: { readonly [Kind in ClientFrame['kind']]: (requestId: number) => C
     password: new Uint8Array(512),
   }),
   leases: (requestId) => ({ kind: 'leases', requestId, ...read, after: 0, limit: 10_000 }),
+  leaseTimes: (requestId) => ({ kind: 'leaseTimes', requestId, ...read, leases: [{ leaseId: 1, key: 'a' }] }),
   leaseKeys: (requestId) => {
     return { kind: 'leaseKeys', requestId, ...read, leaseId: 1, after: '', limit: 10_000 };
   },

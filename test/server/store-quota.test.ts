@@ -302,6 +302,19 @@ test('a full store gains a bounded number of leases', () => {
   expect(bench.machine.tableSize('leases')).toBe(1_024);
 });
 
+test('keys with a TTL are ordinary writes in a full store, and leave the reserves of locks alone', () => {
+  const bench = benchWith(1_000);
+  const { fill, send } = leaderOf(bench);
+  fill((at) => ({ kind: 'grantLease', leaseId: at + 1, ttlMs: 60_000, holdsTtlKeys: true }));
+  expect(bench.machine.tableSize('leases')).toBe(1_024);
+  const leased = (key: string, leaseId: number): string => send({ kind: 'put', key, value: bytes(''), leaseId });
+  expect([leased('new', 1), leased('a', 1)]).toEqual(['NO_SPACE', 'proposed']);
+  expect([send({ kind: 'grantLease', leaseId: 9_000, ttlMs: 60_000 }), leased('lock', 9_000)]).toEqual([
+    'proposed',
+    'proposed',
+  ]);
+});
+
 test('a store far above a lowered quota has a reserve too', () => {
   const bench = benchWith(1_000_000);
   bench.run(put('k0', ''));

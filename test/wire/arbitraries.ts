@@ -390,6 +390,11 @@ export const clientFrameOf = {
     after: start,
     limit: positive,
   }),
+  leaseTimes: fc.record({
+    kind: fc.constant('leaseTimes' as const),
+    ...read,
+    leases: fc.array(fc.record({ leaseId: positive, key }), { maxLength: 3 }),
+  }),
   ...memberRequests({ uint, timeoutMs, nodeId, ascii }),
 } satisfies Arbitraries<ClientFrame>;
 
@@ -573,6 +578,12 @@ export const serverFrameOf = {
     keys: fc.array(fc.record({ key }), { maxLength: 3 }),
     more: fc.boolean(),
   }),
+  leaseTimes: fc.record({
+    kind: fc.constant('leaseTimes' as const),
+    requestId: uint,
+    formatLevel: uint,
+    leases: fc.array(fc.record({ leaseId: positive, remainingMs: uint, holdsTtlKeys: fc.boolean() }), { maxLength: 3 }),
+  }),
   revisionAtResponse: fc.record({ kind: fc.constant('revisionAtResponse' as const), requestId: uint, revision: uint }),
   transacted: fc.record({
     kind: fc.constant('transacted' as const),
@@ -665,6 +676,7 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
       shared: true,
     })),
     fc.constant<ClientOperation>({ kind: 'beginRevisions' }),
+    positive.map((leaseId): ClientOperation => ({ kind: 'grantLease', leaseId, ttlMs: 1_000, holdsTtlKeys: true })),
   ),
 );
 

@@ -90,7 +90,14 @@ export function backupToJson({
   totals,
   isEncrypted,
 }: InspectedBackup): Record<string, unknown> {
-  const metadata = { file, bytes: sizeBytes, ...(isEncrypted === true && { encrypted: true }), ...header, period };
+  const metadata = {
+    file,
+    bytes: sizeBytes,
+    ...(isEncrypted === true && { encrypted: true }),
+    ...header,
+    ttlLeases: undefined,
+    period,
+  };
   if (totals === undefined) return metadata;
   const { versions, deletions, revisionTimes: moments } = totals;
   return { ...metadata, holds: { versions, deletions, moments, bytes: totals.bytes } };

@@ -71,7 +71,8 @@ export async function writeExport(
   // With --json, stderr stays one line of JSON.
   if (json) return printMessage(toJsonLine(warning === undefined ? facts : { ...facts, warning }));
   if (warning !== undefined) printMessage(warning);
-  const others = left === 0 ? '' : `; skipped ${left} attached to a lease (use --leased to export leased keys too)`;
+  const others =
+    left === 0 ? '' : `; skipped ${left} attached to a lease or with a TTL (use --leased to export leased keys too)`;
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 

@@ -4,6 +4,7 @@ import { parseInitialAccess, type InitialAccess } from '../../client/access/init
 import { checkInitialAccess } from '../../server/access/initial-access.js';
 import { checkMayRestore } from '../../server/backup/restore-node.js';
 import { restoreOffline } from '../../server/backup/restore-offline.js';
+import { describeLeasedKeys } from '../../server/backup/restore-summary.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
 import { checkNotMemberDirectoryAt } from '../../server/local-data-dir.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -41,21 +42,11 @@ export async function runRestore(
   if (initialAccess !== undefined) checkInitialAccess(initialAccess, cluster);
   const source = await openRestoreSource(paths, dataDir, flags, signal);
   const { path, backup, plan } = source;
-  try {
-    const otherMemberIds = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
-    await restoreOffline(dataDir, {
-      nodeId,
-      address: own.address,
-      otherMemberIds,
-      backup,
-      acceptDataLoss,
-      initialAccess,
-      plan,
-    });
-  } finally {
-    await backup.close();
-  }
+  const otherMemberIds = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
+  const options = { nodeId, address: own.address, otherMemberIds, backup, acceptDataLoss, initialAccess, plan };
+  const leasedKeyCounts = await restoreOffline(dataDir, options).finally(() => backup.close());
   if (once !== undefined) await recordRestore(once);
   printMessage(`restored ${path} into ${dataDir}: start ${nodeId} without --restore, and the other nodes empty`);
+  printMessage(describeLeasedKeys(leasedKeyCounts));
   printRestoreNotes(source);
 }

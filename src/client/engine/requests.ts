@@ -251,6 +251,9 @@ const traitsByRequestKind = {
     commandLevels.grantLease,
     ({ after }: EngineRead<'leaseKeys'>) => after.length,
   ),
+  leaseTimes: baseReadTraits('leaseTimes', commandLevels.ttlLease, ({ leases }: EngineRead<'leaseTimes'>) =>
+    leases.reduce((bytes, { key }) => bytes + key.length + 16, 0),
+  ),
   listAccess: baseReadTraits('accessPage', commandLevels.changeAccess),
   explainAccess: baseReadTraits('accessExplained', commandLevels.changeAccess),
   whoami: baseReadTraits('identity', commandLevels.changeAccess),

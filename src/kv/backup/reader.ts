@@ -13,6 +13,7 @@ import {
   prefixRange,
   historyPageRange,
   revisionTimePrefix,
+  ttlLeasePrefix,
   versionKey,
   type AppliedRecord,
   type HistoryPosition,
@@ -25,6 +26,7 @@ import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
 import { CurrentVersionFilter } from '../snapshot/current-versions.js';
 import { readSavedAccess, type SavedAccess } from './access.js';
+import { readTtlLeases } from './lease-records.js';
 import { readRevisionTimes, revisionTimePageRecords } from './revision-times.js';
 import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
@@ -37,7 +39,7 @@ import type { SavedPart, SavedVersion } from './types.js';
 const currentOnlyPageRecordsMax = 256;
 
 /** The tables that a `BackupStateReader` needs in its view. */
-export const backupTablePrefixes: readonly ByteString[] = [accessPrefix, revisionTimePrefix];
+export const backupTablePrefixes: readonly ByteString[] = [accessPrefix, revisionTimePrefix, ttlLeasePrefix];
 
 type StateCallback = (error: Error | undefined, state: SavedState | undefined) => void;
 type PartCallback = (error: Error | undefined, part: SavedPart | undefined) => void;
@@ -78,8 +80,7 @@ export class BackupStateReader {
         );
       });
       if (state === undefined) done(failure, undefined);
-      else if (this.currentOnly) this.readAccess(state, done);
-      else this.readHistoryStart(state, done);
+      else this.readLeases(state, done);
     });
   }
 
@@ -126,6 +127,15 @@ export class BackupStateReader {
     const compacted = Math.max(applied.compactedRevision, gcProgress.startedThroughRevision);
     if (compacted > 0 || applied.revision === 0 || applied.formatLevel < etcdApiLevel) return compacted;
     return this.view.getLatest(versionKey(1, 0)) === undefined ? 1 : 0;
+  }
+
+  private readLeases(known: SavedState, done: StateCallback): void {
+    readTtlLeases(this.view, known.clusterTimeMs, (error, ttlLeases) => {
+      if (error !== undefined) return done(error, undefined);
+      const state = ttlLeases === '' ? known : { ...known, ttlLeases };
+      if (this.currentOnly) this.readAccess(state, done);
+      else this.readHistoryStart(state, done);
+    });
   }
 
   /** The timestamps come last in the file. With their start in the header, finding a moment needs only headers. */

@@ -35,4 +35,6 @@ export interface SavedState {
   readonly accessItems?: number;
   /** Whether access control is on. Absent without `accessItems`. */
   readonly isAccessEnabled?: boolean;
+  /** The time left of the leases that hold keys with a TTL, encoded as in the file. Absent if there are none. */
+  readonly ttlLeases?: string | undefined;
 }

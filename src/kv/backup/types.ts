@@ -16,7 +16,7 @@ export interface SavedVersion extends HistoryPosition {
   readonly value: Uint8Array;
   readonly createRevision: Revision;
   readonly version: number;
-  /** The lease that the key was attached to, or 0. The lease itself is not backed up. */
+  /** The lease that the key was attached to, or 0. Only TTL leases are backed up themselves (ttl-leases.ts). */
   readonly leaseId: LeaseId;
 }
 
@@ -33,6 +33,16 @@ export type SavedPart =
   | { readonly kind: 'access'; readonly items: readonly SavedAccessItem[] }
   | { readonly kind: 'versions'; readonly versions: readonly SavedVersion[] }
   | { readonly kind: 'revisionTimes'; readonly revisionTimes: readonly RevisionTime[] };
+
+/** What a restore did with the keys that were attached to a lease. */
+export interface LeasedKeyCounts {
+  /** Keys that were restored with the rest of their TTL. */
+  readonly keptKeys: number;
+  /** Keys that were deleted because their TTL had run out. */
+  readonly expiredKeys: number;
+  /** Keys that were deleted because their lease is not in the backup. */
+  readonly leasedKeys: number;
+}
 
 /** How a restore departs from the default, which restores the whole backup. */
 export interface RestorePlan {

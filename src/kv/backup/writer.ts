@@ -1,6 +1,7 @@
 // Builds the store of a new cluster from a backup. The data is preserved, but no client can mistake the new
 // cluster for the old one: all revisions rise by at least 2^32 and earlier ones count as compacted, sessions
-// and leases end, leased keys are deleted, and cluster time moves past the expiry of any session. A migration
+// and ordinary leases end, the keys of those leases are deleted, and cluster time moves past the expiry of any
+// session. A TTL lease keeps its time left, minus the wall-clock time that has passed since the backup. A migration
 // from the first release (`keepsRevisions`) keeps the revision numbers. A restore to a past revision skips the
 // later versions, and otherwise works as if the backup had been saved then.
 //
@@ -44,10 +45,12 @@ import {
   hashSavedVersion,
   incompleteBackupError,
 } from './integrity.js';
+import { restoredLeaseRecords } from './lease-records.js';
 import { restoreRevisionOffset } from './revision-offset.js';
 import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
-import type { RestorePlan, SavedPart, SavedVersion } from './types.js';
+import { decodeTtlLeases, type SavedTtlLease } from './ttl-leases.js';
+import type { LeasedKeyCounts, RestorePlan, SavedPart, SavedVersion } from './types.js';
 
 /**
  * The minimum amount that a restore adds to every revision. No cluster writes this many revisions after its
@@ -74,7 +77,7 @@ interface RestoredChange extends KeyChange {
 }
 
 /**
- * Call `addPart` for each part in order, then `deleteLeasedKeys` until it returns false, then `end`. `takeBatch` may be
+ * Call `addPart` for each part in order, then `settleLeases` until it returns false, then `end`. `takeBatch` may be
  * called after any of these calls, and its batch must then be written before the next call. Every call throws
  * `CORRUPT` if the backup is incomplete.
  */
@@ -97,7 +100,9 @@ export class RestoreWriter {
   private readonly savedContentHash = new ContentHash();
   private readonly tablesHash = new ContentHash();
   private supersededBytes: number;
-  /** The keys of each lease, which are deleted at the end. */
+  private readonly ttlLeases: ReadonlyMap<LeaseId, SavedTtlLease>;
+  private readonly keyCounts = { keptKeys: 0, expiredKeys: 0, leasedKeys: 0 };
+  /** The keys of each lease, until they are deleted or attached to the restored lease at the end. */
   private readonly keysByLease = new Map<LeaseId, Set<ByteString>>();
   private lastAccessKey: ByteString = '';
   private readonly initialAccess: readonly AccessChange[] | undefined;
@@ -148,6 +153,12 @@ export class RestoreWriter {
     this.revision = revision + this.revisionOffset;
     this.supersededBytes = savedState.supersededBytes;
     checkRestorableState({ ...savedState, revision }, this.revisionOffset);
+    this.ttlLeases = new Map(decodeTtlLeases(savedState.ttlLeases).map((lease) => [lease.id, lease]));
+  }
+
+  /** Complete once `settleLeases` has returned false. */
+  get leasedKeyCounts(): LeasedKeyCounts {
+    return this.keyCounts;
   }
 
   /** The estimated size of the pending batch. */
@@ -191,14 +202,14 @@ export class RestoreWriter {
     }
   }
 
-  /** Deletes leased keys, using one revision per lease. Returns false when none remain. */
-  deleteLeasedKeys(): boolean {
+  /** Restores the TTL leases that have time left, and deletes the keys of all others. Returns false when none remain. */
+  settleLeases(): boolean {
     if (!this.isComplete) this.verifyRevisionAndHash();
     for (const id of [...this.keysByLease.keys()].sort((a, b) => a - b)) {
-      const keys = [...(this.keysByLease.get(id) ?? [])].sort((a, b) => (a < b ? -1 : 1));
-      this.revision++;
-      for (const [sub, key] of keys.entries())
-        this.writeAsLatestVersion({ ...tombstoneFields, revision: this.revision, sub, key });
+      const keys = [...(this.keysByLease.get(id) ?? [])];
+      const lease = this.ttlLeases.get(id);
+      if (lease !== undefined && this.timeLeftMs(id) > 0) this.restoreLease(lease, keys);
+      else this.deleteKeys(keys, lease === undefined ? 'leasedKeys' : 'expiredKeys');
       if (this.operations.length >= kvLimits.commandKeysMax) break;
     }
     return this.keysByLease.size > 0;
@@ -233,6 +244,29 @@ export class RestoreWriter {
     this.operations.push(putSizeOperation(this.dataBytes, contentHash));
     this.operations.push({ type: 'put', key: appliedKey, value: applied });
     return { index, term, revision, formatLevel, clusterTimeMs };
+  }
+
+  /**
+   * The saved time left dates from the backup's last entry, which on an idle or stopped cluster is much older than the
+   * file. This restore's `wallTimeMs` is never before that entry, so a clock that is behind adds no time.
+   */
+  private timeLeftMs(id: LeaseId): number {
+    return (this.ttlLeases.get(id)?.remainingMs ?? 0) - (this.wallTimeMs - this.savedState.wallTimeMs);
+  }
+
+  private restoreLease(lease: SavedTtlLease, keys: readonly ByteString[]): void {
+    const deadlineMs = this.clusterTimeMs + this.timeLeftMs(lease.id);
+    for (const { key, value } of restoredLeaseRecords(lease, deadlineMs, keys)) this.addTableRecord(key, value);
+    this.keysByLease.delete(lease.id);
+    this.keyCounts.keptKeys += keys.length;
+  }
+
+  /** Deletes the keys of one lease in one revision. */
+  private deleteKeys(keys: ByteString[], reason: 'leasedKeys' | 'expiredKeys'): void {
+    this.revision++;
+    for (const [sub, key] of keys.sort((a, b) => (a < b ? -1 : 1)).entries())
+      this.writeAsLatestVersion({ ...tombstoneFields, revision: this.revision, sub, key });
+    this.keyCounts[reason] += keys.length;
   }
 
   private addVersion(saved: SavedVersion): void {
@@ -382,7 +416,8 @@ export class RestoreWriter {
       this.initialAccess === undefined ? [] : withInitialAccess(this.savedAccessRecords, this.initialAccess);
     for (const { key, value } of access) this.addTableRecord(key, value);
     // The revisions that delete leased keys get the time of the restore.
-    if (this.keysByLease.size > 0) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
+    const deletesKeys = [...this.keysByLease.keys()].some((id) => this.timeLeftMs(id) <= 0);
+    if (deletesKeys) this.addRevisionTime({ revision, clusterTimeMs, wallTimeMs, supersededBytes });
   }
 }
 

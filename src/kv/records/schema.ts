@@ -7,6 +7,7 @@
 //   S/<session id>       one client session
 //   R/<revision>         a revision timestamp (tables/revision-times.ts)
 //   E/<lease id>         one lease; E/<lease id><key> is a key attached to it (tables/leases.ts)
+//   E/<id 0>/<lease id>  one TTL lease, whose keys are stored like those of any lease
 //   E/<0xff><page>       the deadlines of renewed leases (tables/deadline-pages.ts)
 //   C/members            the cluster membership (tables/configuration.ts)
 //   A/<item>             a user, role or token, or the switch of access control (access-record.ts)
@@ -162,6 +163,8 @@ export const versionPrefix: HistoryPrefix = 'V/';
 export const sessionPrefix = 'S/';
 export const revisionTimePrefix = 'R/';
 export const leasePrefix = 'E/';
+/** No lease has the id 0. TTL leases thus load before their keys, and a backup can read them without those keys. */
+export const ttlLeasePrefix = `${leasePrefix}${'\x00'.repeat(8)}/`;
 export const configurationPrefix = 'C/';
 export const accessPrefix = 'A/';
 export const supersededPrefix = 'G/';

@@ -72,6 +72,12 @@ export class AccessTable implements ReplicatedTable, AccessView {
     return this.users.get(principalToUserName(principal) ?? '')?.limits[what] ?? defaultUserLimits[what];
   }
 
+  /** The lease limit of the user with this name; `Infinity` if there is no such user, or access control is off. */
+  leaseLimitOf(name: string): number {
+    const user = this.state.isEnabled ? this.users.get(name) : undefined;
+    return user === undefined ? Infinity : (user.limits.leases ?? defaultUserLimits.leases);
+  }
+
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
   put(item: AccessItem): void {
     const key = itemStoreKey(item);

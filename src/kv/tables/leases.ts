@@ -11,7 +11,7 @@ import { asBuffer, allocatePooled, putUint64, type ByteString } from '../../base
 import { kvLimits, type ExecutedResultCode, type LeaseId, type PrincipalName } from '../commands.js';
 import { checksumBytes, hasValidChecksum, writeChecksum } from '../records/checksum.js';
 import type { RecordKind } from '../records/record-kind.js';
-import { corruptRecordError, leasePrefix, readNumber, checksumError } from '../records/schema.js';
+import { corruptRecordError, leasePrefix, readNumber, checksumError, ttlLeasePrefix } from '../records/schema.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import {
@@ -22,12 +22,15 @@ import {
   type LeaseDeadline,
   type PagedLease,
 } from './deadline-pages.js';
-import { mayUseOwned, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
+import { LeaseCapacity } from './lease-capacity.js';
+import { mayUseOwned, ownerBytes, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
 export interface Lease {
   readonly id: LeaseId;
   readonly owner: PrincipalName | undefined;
+  /** Whether it is a TTL lease (`GrantLeaseOperation`). The key of its record stores this. */
+  readonly holdsTtlKeys: boolean;
   readonly ttlMs: number;
   /** The cluster time from which the lease may expire. Never decreases. */
   readonly deadlineMs: number;
@@ -43,7 +46,7 @@ interface LeaseState extends Lease, PagedLease {
   recordDeadlineMs: number;
   readonly keys: Set<ByteString>;
   keyBytes: number;
-  /** The key of the lease's record, and the prefix of its key records. */
+  /** The prefix of the lease's key records. For an ordinary lease, it is also the key of its own record. */
   readonly storeKey: ByteString;
   /** Changed since the last flush. */
   isDirty: boolean;
@@ -78,11 +81,11 @@ const unownedRecordBytes = ownerOffset + checksumBytes;
 
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
+  readonly capacity = new LeaseCapacity();
   /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly deadlinePages = new DeadlinePages(this.hash);
-  private readonly countsByOwner = new OwnerCounts();
   /** The ids of all leases, in ascending order. */
   private readonly sortedIds: LeaseId[] = [];
   /** Leases changed since the last flush, in order of first change. */
@@ -95,8 +98,6 @@ export class LeaseTable implements ReplicatedTable {
   /** The last result of `memoizeKeyCheck` for each lease, until its keys change. It is not replicated. */
   private readonly keyCheckCache = new WeakMap<Lease, { readonly subject: object; readonly result: boolean }>();
   private dirtyBytes = 0;
-  /** The estimated size of all leases and their keys. */
-  private memoryBytes = 0;
   /** A lower bound of the earliest lease deadline. */
   private deadlineLowerBoundMs = Infinity;
 
@@ -110,10 +111,6 @@ export class LeaseTable implements ReplicatedTable {
 
   get(id: LeaseId): Lease | undefined {
     return this.leases.get(id);
-  }
-
-  countForOwner(owner: PrincipalName | undefined): number {
-    return this.countsByOwner.countFor(owner);
   }
 
   /** Up to `limit` leases with an id above `id`, ascending. */
@@ -133,11 +130,16 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /** Grants a lease. Returns CONFLICT if the id is in use. */
-  grant(id: LeaseId, ttlMs: number, nowMs: number, owner: PrincipalName | undefined): ExecutedResultCode {
+  grant(
+    id: LeaseId,
+    ttlMs: number,
+    nowMs: number,
+    owner: PrincipalName | undefined,
+    holdsTtlKeys = false,
+  ): ExecutedResultCode {
     if (this.leases.has(id)) return 'CONFLICT';
-    const isFull = this.leases.size >= kvLimits.leasesMax || this.memoryBytes >= kvLimits.leaseTableBytesMax;
-    if (isFull) return 'LEASE_LIMIT';
-    const lease = newLease(id, { ttlMs, deadlineMs: nowMs + ttlMs, owner });
+    if (!this.capacity.clusterAdmits({ owner, holdsTtlKeys })) return 'LEASE_LIMIT';
+    const lease = newLease(id, { ttlMs, deadlineMs: nowMs + ttlMs, owner }, holdsTtlKeys);
     this.add(lease);
     this.markDirty(lease);
     return 'OK';
@@ -160,7 +162,8 @@ export class LeaseTable implements ReplicatedTable {
   renew(id: LeaseId, nowMs: number, hasPages: boolean): void {
     const lease = this.mustGet(id);
     lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
-    if (hasPages && this.deadlinePages.update(lease)) return;
+    // A backup reads the deadline of a TTL lease from its own record.
+    if (!lease.holdsTtlKeys && hasPages && this.deadlinePages.update(lease)) return;
     lease.recordDeadlineMs = lease.deadlineMs;
     this.markDirty(lease);
   }
@@ -182,7 +185,7 @@ export class LeaseTable implements ReplicatedTable {
     const isFull =
       lease.keys.size + others >= kvLimits.leaseKeysMax ||
       lease.keyBytes >= kvLimits.leaseKeyBytesMax ||
-      this.memoryBytes >= kvLimits.leaseTableBytesMax;
+      !this.capacity.hasBytesFor(lease);
     return isFull ? 'LEASE_LIMIT' : undefined;
   }
 
@@ -224,10 +227,11 @@ export class LeaseTable implements ReplicatedTable {
     for (const id of ids) {
       const lease = this.mustGet(id);
       this.leases.delete(id);
-      this.countsByOwner.add(lease.owner, -1);
+      this.capacity.addLease(lease, -1);
       this.deadlinePages.remove(lease);
       const { keys, keyBytes } = lease;
-      this.memoryBytes -= leaseOverheadBytes + ownerBytes(lease.owner) + keyBytes + keys.size * keyOverheadBytes;
+      const bytes = leaseOverheadBytes + ownerBytes(lease.owner) + keyBytes + keys.size * keyOverheadBytes;
+      this.capacity.addBytes(lease, -bytes);
       this.dirtyBytes += keyBytes + keys.size * (storeKeyLength + checksumBytes);
       lease.isEnded = true;
       this.markDirty(lease);
@@ -241,7 +245,7 @@ export class LeaseTable implements ReplicatedTable {
 
   drainFlushOperations(operations: StoreOperation[]): void {
     for (const lease of this.dirtyLeases) {
-      const { storeKey } = lease;
+      const storeKey = ownRecordKey(lease);
       lease.isDirty = false;
       this.hash.subtract(lease.flushedHashHigh, lease.flushedHashLow);
       if (lease.isEnded) {
@@ -272,7 +276,7 @@ export class LeaseTable implements ReplicatedTable {
     const id = parseLeaseKey(storeKey);
     const content = decodeLease(storeKey, record);
     if (content.kind === 'lease') {
-      const lease = newLease(id, content);
+      const lease = newLease(id, content, storeKey.startsWith(ttlLeasePrefix));
       this.add(lease);
       this.markStored(lease, record);
       return;
@@ -293,9 +297,9 @@ export class LeaseTable implements ReplicatedTable {
 
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
-    this.countsByOwner.add(lease.owner, 1);
+    this.capacity.addLease(lease, 1);
     this.sortedIds.splice(countBelow(this.sortedIds, lease.id), 0, lease.id);
-    this.memoryBytes += leaseOverheadBytes + ownerBytes(lease.owner);
+    this.capacity.addBytes(lease, leaseOverheadBytes + ownerBytes(lease.owner));
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, lease.deadlineMs);
   }
 
@@ -318,7 +322,7 @@ export class LeaseTable implements ReplicatedTable {
 
   private adjustKeyBytes(lease: LeaseState, key: ByteString, by: 1 | -1): void {
     lease.keyBytes += by * key.length;
-    this.memoryBytes += by * (key.length + keyOverheadBytes);
+    this.capacity.addBytes(lease, by * (key.length + keyOverheadBytes));
   }
 
   private markDirty(lease: LeaseState): void {
@@ -351,7 +355,7 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   private markStored(lease: LeaseState, record: Uint8Array): void {
-    const [high, low] = hashTableRecord(lease.storeKey, record);
+    const [high, low] = hashTableRecord(ownRecordKey(lease), record);
     lease.flushedHashHigh = high;
     lease.flushedHashLow = low;
     this.hash.add(high, low);
@@ -367,10 +371,12 @@ export class LeaseTable implements ReplicatedTable {
 function newLease(
   id: LeaseId,
   { ttlMs, deadlineMs, owner }: Pick<Lease, 'ttlMs' | 'deadlineMs' | 'owner'>,
+  holdsTtlKeys: boolean,
 ): LeaseState {
   return {
     id,
     owner,
+    holdsTtlKeys,
     ttlMs,
     deadlineMs,
     recordDeadlineMs: deadlineMs,
@@ -385,15 +391,23 @@ function newLease(
   };
 }
 
-function leaseStoreKey(id: LeaseId): ByteString {
-  const bytes = allocatePooled(idBytes);
-  putUint64(bytes, id, 0);
-  return leasePrefix + bytes.toString('latin1');
+function ownRecordKey({ id, holdsTtlKeys, storeKey }: LeaseState): ByteString {
+  return holdsTtlKeys ? leaseStoreKey(id, ttlLeasePrefix) : storeKey;
 }
 
-function parseLeaseKey(storeKey: ByteString): LeaseId {
-  if (storeKey.length < storeKeyLength) throw corruptRecordError(storeKey, 'has no lease id in its key');
-  return readNumber(Buffer.from(storeKey.slice(leasePrefix.length, storeKeyLength), 'latin1'), 0, storeKey);
+export function leaseStoreKey(id: LeaseId, prefix: ByteString = leasePrefix): ByteString {
+  const bytes = allocatePooled(idBytes);
+  putUint64(bytes, id, 0);
+  return prefix + bytes.toString('latin1');
+}
+
+/** The id in the key of a lease or of an attached key. Throws CORRUPT. */
+export function parseLeaseKey(storeKey: ByteString): LeaseId {
+  const id = storeKey.startsWith(ttlLeasePrefix)
+    ? storeKey.slice(ttlLeasePrefix.length)
+    : storeKey.slice(leasePrefix.length, storeKeyLength);
+  if (id.length !== idBytes) throw corruptRecordError(storeKey, 'has no lease id in its key');
+  return readNumber(Buffer.from(id, 'latin1'), 0, storeKey);
 }
 
 function encodeLease(record: LeaseRecord): Uint8Array {
@@ -417,7 +431,7 @@ function decodeLease(storeKey: ByteString, record: Uint8Array): LeaseRecord {
   if (isPageKey(storeKey)) return { kind: 'page', deadlines: decodePage(storeKey, record) };
   parseLeaseKey(storeKey);
   const bytes = asBuffer(record);
-  const isLease = storeKey.length === storeKeyLength;
+  const isLease = storeKey.length === storeKeyLength || storeKey.startsWith(ttlLeasePrefix);
   const end = bytes.length - checksumBytes;
   const owner = isLease && end > ownerOffset ? readOwner(bytes, ownerOffset, end, storeKey) : undefined;
   const bytesExpected = isLease ? unownedRecordBytes + ownerBytes(owner) : checksumBytes;

@@ -21,6 +21,12 @@ export function sharedOwner(grantor: PrincipalName | undefined): PrincipalName {
   return grantor === undefined ? sharedOwnerPrefix : `${sharedOwnerPrefix}/user/${principalToUserName(grantor) ?? ''}`;
 }
 
+/**
+ * The owner of a restored TTL lease. The new cluster may have other users, so the lease is shared, and counts against no
+ * user's limit.
+ */
+export const restoredOwner: PrincipalName = `${sharedOwnerPrefix}/restored`;
+
 export function isSharedOwner(owner: PrincipalName | undefined): boolean {
   return owner?.startsWith(sharedOwnerPrefix) === true;
 }
@@ -47,6 +53,11 @@ export class OwnerCounts {
 
   countFor(owner: PrincipalName | undefined): number {
     return this.countsByQuotaKey.get(quotaKey(owner)) ?? 0;
+  }
+
+  /** Each count with its user's name or, for an owner that is no user, with that owner. */
+  entries(): Iterable<[string | undefined, number]> {
+    return this.countsByQuotaKey.entries();
   }
 
   add(owner: PrincipalName | undefined, by: 1 | -1): void {

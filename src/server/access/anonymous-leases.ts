@@ -2,7 +2,7 @@
 // such a lease. The leader revokes them through the log as the anonymous principal, so all members agree and
 // owned leases cannot be affected. The count is logged before any is revoked. Nothing is revoked in a cluster
 // that always required certificates: there, a lease has no owner only because it was granted before the log
-// recorded principals.
+// recorded principals. TTL leases stay, because their keys are data.
 
 import { toByteString } from '../../base/bytes.js';
 import type { Disk, Entropy, EventReporter, TimerHandle, Timers } from '../../base/env.js';
@@ -123,13 +123,13 @@ export class AnonymousLeaseRevoker {
   }
 }
 
-/** The ids of all leases without an owner; `undefined` if they cannot be read right now. */
+/** The ids of all ordinary leases without an owner; `undefined` if they cannot be read right now. */
 function anonymousLeaseIds(state: StateMachine | undefined): LeaseId[] | undefined {
   const ids: LeaseId[] = [];
   for (let after = 0; ;) {
     const found = state?.leasesAfter(after, leasesPerRevokeMax);
     if (found === undefined) return undefined;
-    for (const { id, owner } of found) if (owner === undefined) ids.push(id);
+    for (const { id, owner, holdsTtlKeys } of found) if (owner === undefined && !holdsTtlKeys) ids.push(id);
     const last = found.at(-1);
     if (last === undefined) return ids;
     after = last.id;

@@ -58,6 +58,8 @@ export function requiredRights(request: AccessRequest): Rights {
       return { operation, privilege: 'user', keys: [spanRight('read', request)] };
     case 'readTransaction':
       return { operation, privilege: 'user', keys: addStepRights([], decodeTransaction(request.transaction)) };
+    case 'leaseTimes':
+      return { operation, privilege: 'user', keys: request.leases.map(({ key }) => keyRight('read', key)) };
     // These need no grant on keys. Access to a lease and its keys is checked when the request is served.
     case 'status':
     case 'members':

@@ -4,8 +4,15 @@ import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { isSharedOwner, mayUseOwned } from '../../kv/tables/owner.js';
-import type { LeaseSummary, LeaseKeysResponse, LeasesResponse, Renewal } from '../../wire/clients/responses.js';
-import type { LeaseKeysRequest, LeasesRequest } from '../../wire/clients/requests.js';
+import type {
+  LeaseSummary,
+  LeaseKeysResponse,
+  LeasesResponse,
+  LeaseTime,
+  LeaseTimesResponse,
+  Renewal,
+} from '../../wire/clients/responses.js';
+import type { LeaseKeysRequest, LeasesRequest, LeaseTimesRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 import { loggedName, type Principal } from './caller.js';
 
@@ -75,6 +82,27 @@ export function buildLeaseKeysResponse(
     .map((key) => ({ key }));
   const more = keys.length < remaining.length;
   return { kind: 'leaseKeys', requestId, ...toLeaseSummary(state, lease), keys, more };
+}
+
+/**
+ * Reports the time left of leases, whoever owns them. A TTL lease need not hold the given key any more, because a mirror
+ * asks about past versions. Its id is random, so the caller has it from a key. Returns `undefined` while an entry is
+ * partly applied.
+ */
+export function buildLeaseTimesResponse(
+  state: LeaseSource,
+  frame: LeaseTimesRequest,
+  formatLevel: number,
+): LeaseTimesResponse | undefined {
+  const leases: LeaseTime[] = [];
+  for (const { leaseId, key } of frame.leases) {
+    const found = state.leasesAfter(leaseId - 1, 1);
+    if (found === undefined) return undefined;
+    const [lease] = found;
+    if (lease?.id !== leaseId || !(lease.holdsTtlKeys || lease.keys.has(key))) continue;
+    leases.push({ leaseId, remainingMs: toLeaseSummary(state, lease).remainingMs, holdsTtlKeys: lease.holdsTtlKeys });
+  }
+  return { kind: 'leaseTimes', requestId: frame.requestId, formatLevel, leases };
 }
 
 /** The state of each lease after a renewal was applied. No entry may be partly applied. */

@@ -17,7 +17,12 @@ import type { AccessChecks } from './access-checks.js';
 import { HeavyReads } from './heavy-reads.js';
 import { toHeavyRead, type DeferredGet } from './deferred-get.js';
 import { DiskGets } from './disk-gets.js';
-import { buildLeaseKeysResponse, buildLeasesResponse, type LeaseSource } from './lease-responses.js';
+import {
+  buildLeaseKeysResponse,
+  buildLeasesResponse,
+  buildLeaseTimesResponse,
+  type LeaseSource,
+} from './lease-responses.js';
 import { ReadIndexRounds, type ReadIndexRoundsOptions, type RoundMember } from './read-index-rounds.js';
 import { runScan, type ScanRequest } from './scans.js';
 import type { SlowRequests } from './slow-requests.js';
@@ -332,6 +337,11 @@ export class Reads {
       case 'leaseKeys':
         this.executeTableQuery(read, (state, principal) =>
           buildLeaseKeysResponse(state, frame, principal, (lease) => access.maySeeLease(principal, lease, 'keys')),
+        );
+        return;
+      case 'leaseTimes':
+        this.finishOrWait(read, () =>
+          buildLeaseTimesResponse(this.leaseState, frame, this.options.stateMachine.formatLevel),
         );
         return;
       case 'listAccess':

@@ -75,7 +75,8 @@ export async function readBackupSummary(chunks: AsyncIterable<Uint8Array>): Prom
   try {
     for await (const chunk of chunks) {
       for (const frame of frames.push(chunk)) {
-        header ??= decodeHeaderFrame(frame);
+        // A catalog holds the headers of many files, and the leases of one can take two megabytes.
+        header ??= { ...decodeHeaderFrame(frame), ttlLeases: undefined };
         if (!needsRevisionTimes(header)) return { header, period: backupPeriod(header) };
         if (frame.kind === 'revisionTimes') collectRevisionTimes(times, decodeRevisionTimeFrame(frame));
       }

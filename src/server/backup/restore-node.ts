@@ -8,6 +8,7 @@
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import type { LeasedKeyCounts } from '../../kv/backup/types.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
 import type { StoreManager } from '../../kv/store.js';
 import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
@@ -73,12 +74,12 @@ export function checkNotMemberDirectory(disk: Disk): void {
  * The result is durable when this resolves. Rejects with `CONFIG` for a member's directory, `CORRUPT` or
  * `FORMAT` for an unusable backup, and `DISK` for I/O errors.
  */
-export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
+export async function restoreNode(options: RestoreNodeOptions): Promise<LeasedKeyCounts> {
   const { disk, stores, entropy, nodeId, address, otherMemberIds, backup } = options;
   checkNotMemberDirectory(disk);
   markRestore(disk);
   const { instanceId } = openDataDirectory({ disk, entropy, nodeId });
-  const { formatLevel, header } = await restoreAsInitialStore(
+  const { formatLevel, header, leasedKeyCounts } = await restoreAsInitialStore(
     stores,
     backup,
     options.acceptDataLoss,
@@ -92,6 +93,7 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<void> {
   if (options.initialAccess !== undefined) writeAccessMarker(disk);
   writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: otherMemberIds });
   unmarkRestore(disk);
+  return leasedKeyCounts;
 }
 
 /** Restores the backup under the store name that a new node opens first. */

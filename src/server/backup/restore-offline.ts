@@ -1,5 +1,6 @@
 // Restores a backup into a data directory without starting the node. Its next start bootstraps the new cluster.
 
+import type { LeasedKeyCounts } from '../../kv/backup/types.js';
 import { lockDataDirectory } from '../../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
@@ -11,13 +12,13 @@ import { restoreNode, type RestoreNodeOptions } from './restore-node.js';
 export async function restoreOffline(
   dataDirectory: string,
   options: Omit<RestoreNodeOptions, 'disk' | 'stores' | 'entropy'>,
-): Promise<void> {
+): Promise<LeasedKeyCounts> {
   makePrivateDirectory(dataDirectory, () => undefined);
   const lock = await lockDataDirectory(dataDirectory);
   const disk = new NodeDisk(dataDirectory);
   const stores = new LevelStoreManager(dataDirectory);
   try {
-    await restoreNode({ ...options, disk, stores, entropy: systemEntropy });
+    return await restoreNode({ ...options, disk, stores, entropy: systemEntropy });
   } finally {
     await stores.closeAll();
     await disk.closeAll();

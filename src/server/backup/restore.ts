@@ -7,7 +7,7 @@ import { BackupDecoder, type BackupPart } from '../../backup/decoder.js';
 import type { BackupHeader } from '../../backup/header.js';
 import type { AccessChange } from '../../kv/access/model.js';
 import type { FormatSupport } from '../../kv/format-level.js';
-import type { RestorePlan } from '../../kv/backup/types.js';
+import type { LeasedKeyCounts, RestorePlan } from '../../kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { ClosableStore, StoreManager } from '../../kv/store.js';
 
@@ -37,6 +37,7 @@ export interface RestoredStore extends RestoredState {
   readonly storeName: string;
   /** Identifies the source cluster, whose clients must not mistake the new cluster for it. */
   readonly header: BackupHeader;
+  readonly leasedKeyCounts: LeasedKeyCounts;
 }
 
 type RestoreCallback = (error: Error | undefined, restored: RestoredStore | undefined) => void;
@@ -125,7 +126,7 @@ class RestoreRun {
     this.decoder.end();
     const { writer, header } = this;
     if (writer === undefined || header === undefined) throw new KvorumError('INTERNAL', 'the backup has no header');
-    if (writer.deleteLeasedKeys()) {
+    if (writer.settleLeases()) {
       this.writeBatch(() => this.runOrFail(() => this.end()));
       return;
     }
@@ -133,7 +134,8 @@ class RestoreRun {
     this.writeBatch(() => {
       const { storeName } = this.options;
       this.store.close((error) => {
-        if (error === undefined) this.done(undefined, { ...state, storeName, header });
+        if (error === undefined)
+          this.done(undefined, { ...state, storeName, header, leasedKeyCounts: writer.leasedKeyCounts });
         else this.done(error, undefined);
       });
     });

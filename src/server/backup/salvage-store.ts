@@ -7,8 +7,11 @@ import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
+import { toSavedTtlLease } from '../../kv/backup/lease-records.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
+import { encodeTtlLeases, type SavedTtlLease } from '../../kv/backup/ttl-leases.js';
+import { kvLimits } from '../../kv/commands.js';
 import { accessControlLevel, checkSupportedLevel, isLargeValue, currentFormatSupport } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
 import { findRecordKind, recordKinds } from '../../kv/record-kinds.js';
@@ -20,6 +23,7 @@ import {
   livePrefix,
   tombstoneKey,
   tombstonePrefix,
+  ttlLeasePrefix,
   versionKey,
   versionPrefix,
   withoutPrefix,
@@ -88,9 +92,25 @@ export async function salvageStore(
     wallTimeMs: applied?.wallTimeMs ?? 0,
     supersededBytes: applied?.supersededBytes ?? 0,
     ...found,
+    ...(applied && (await salvageTtlLeases(records, applied))),
   };
   const access = applied && (await readVerifiedAccess(records, applied));
   return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: readSelectedVersions(records) };
+}
+
+/** A restore drops and counts the keys of a lease whose record is unreadable. */
+async function salvageTtlLeases(
+  records: SalvagedRecords,
+  { clusterTimeMs, formatLevel }: AppliedRecord,
+): Promise<Pick<SavedState, 'ttlLeases'>> {
+  if (formatLevel < currentFormatSupport.commandLevels.ttlLease) return {};
+  const leases: SavedTtlLease[] = [];
+  for await (const record of records.scanPrefix(ttlLeasePrefix)) {
+    const lease = tryReadUnlessCorrupt(() => toSavedTtlLease(record, clusterTimeMs));
+    // Ended leases reappear if their deletions are unreadable, and could exceed the size of a header.
+    if (lease !== undefined && lease.remainingMs > 0 && leases.length < kvLimits.leasesMax) leases.push(lease);
+  }
+  return leases.length === 0 ? {} : { ttlLeases: encodeTtlLeases(leases) };
 }
 
 /** Stores each key's newest write. Returns the highest revision, and whether every record could be decoded. */

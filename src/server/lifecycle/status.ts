@@ -3,9 +3,11 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import type { FormatSupport } from '../../kv/format-level.js';
+import type { LeaseUsage } from '../../kv/tables/lease-capacity.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { localVersions } from '../../wire/versions.js';
+import { leaseUsageWarning } from '../resources/lease-usage.js';
 import { findFormatLevel, findBootstrapRecord, findOpenStore, type LifecycleState } from './state.js';
 
 /** The state hash of a node that has no state yet. */
@@ -45,15 +47,18 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     formatLevelMax: formatSupport.formatLevelMax,
     protocolMax: localVersions.protocolMax,
     difference: describeHashDifference(state) ?? info.otherClusterWarning?.()?.slice(0, fieldLimits.messageLengthMax),
-    trouble: statusWarnings(info, state),
+    trouble: statusWarnings(info, state, stateMachine?.leaseUsage),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };
 }
 
-function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState): string {
+function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState, leaseUsage: LeaseUsage | undefined): string {
   const replica = state.kind === 'running' ? state.replica : undefined;
   const own = replica === undefined ? [] : [replica.healthMonitor.warnings, ...replica.availability.warnings];
-  const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? [])].filter((warning) => warning !== '');
+  const leases = leaseUsageWarning(leaseUsage);
+  const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? []), leases].filter(
+    (warning) => warning !== '',
+  );
   return all.join('; ').slice(0, fieldLimits.messageLengthMax);
 }
 

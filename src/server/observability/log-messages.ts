@@ -5,6 +5,7 @@ import type { LogFields } from '../../base/env.js';
 import { describeProgress } from '../../base/progress-meter.js';
 import { raftSettings } from '../../raft/config.js';
 import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
+import { describeLeasedKeys } from '../backup/restore-summary.js';
 import { explanationByReason, formatTime } from '../resources/history-dropper.js';
 import { removalReasons } from '../snapshots/stats.js';
 
@@ -154,6 +155,7 @@ const logMessages = {
     text: ({ leases, isAtRestart }) =>
       `client certificates are required: ${leases} leases of anonymous clients will be revoked and their keys deleted ${isAtRestart ? 'when the nodes restart with this cluster file' : 'in a few seconds'}`,
   },
+  backupRestored: { level: 'warn', text: describeLeasedKeys },
   // Scheduled backups.
   backupSaved: { level: 'info', text: () => 'scheduled backup saved and verified' },
   backupFailed: {

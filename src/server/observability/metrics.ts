@@ -8,6 +8,7 @@ import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { BackupScheduler } from '../backup/scheduler.js';
 import type { ServerNode } from '../node.js';
+import { leaseUsageRatio } from '../resources/lease-usage.js';
 import { quotaLevel } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
@@ -390,6 +391,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.tableSize('leases') ?? 0,
+  },
+  kvorum_lease_usage_ratio: {
+    type: 'gauge',
+    help: "The largest share in use of a limit on leases: their number, their bytes with their keys, or a user's number. At 1, writes with a TTL fail.",
+    unit: '1',
+    sourceModule: 'kv',
+    read: ({ node }) => leaseUsageRatio(node.stateMachine?.leaseUsage),
   },
   kvorum_clients: {
     type: 'gauge',

@@ -18,7 +18,7 @@ export interface StoreQuotaContext {
   readonly env: Pick<ServerEnv, 'timers' | 'report'>;
   readonly config: { readonly store: Pick<NodeConfig['store'], 'quotaBytes' | 'quotaWarningPercent'> };
   readonly stateMachine: CurrentKeyReader &
-    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'sizeEstimate' | 'measureDataSize' | 'tableSize'>;
+    Pick<StateMachine, 'appliedTerm' | 'dataBytes' | 'sizeEstimate' | 'measureDataSize' | 'leaseCount'>;
   fail(error: Error): void;
 }
 
@@ -32,7 +32,10 @@ const eventKindByLevel = {
 
 /** The pause between two slices of the measurement. A slice takes about as long as this pause. */
 const measurePauseMs: Millis = 1;
-/** How many leases a full store may gain. Workers and lock holders need one each. */
+/**
+ * How many leases of each kind a full store may gain. Workers and lock holders need an ordinary lease each, and a write
+ * that adds no data may need a TTL lease.
+ */
 const overQuotaLeasesMax = 1_024;
 
 export function quotaLevel(usage: QuotaUsage | undefined): QuotaLevel {
@@ -53,7 +56,7 @@ export class StoreQuota {
    */
   private baselineDataBytes: number | undefined;
   /** The number of leases when the store was last below its quota, or when the term began. */
-  private baselineLeaseCount = 0;
+  private readonly baselineLeaseCounts = { ordinary: 0, ttl: 0 };
   /** The term of both bases. An earlier leader may have had a higher quota, so each term sets them anew. */
   private baselineTerm: number | undefined;
   private reportedLevel: QuotaLevel = 'normal';
@@ -113,7 +116,8 @@ export class StoreQuota {
     }
     if (usage === undefined) return undefined;
     this.updateBaseline(usage);
-    const hasLeases = stateMachine.tableSize('leases') < this.baselineLeaseCount + overQuotaLeasesMax;
+    const kind = operation.kind === 'grantLease' && operation.holdsTtlKeys === true ? 'ttl' : 'ordinary';
+    const hasLeases = stateMachine.leaseCount(kind) < this.baselineLeaseCounts[kind] + overQuotaLeasesMax;
     return hasLeases
       ? undefined
       : this.noSpaceError(`, and the ${overQuotaLeasesMax} leases of its reserve are in use`);
@@ -166,7 +170,10 @@ export class StoreQuota {
     const isNewTerm = this.baselineTerm !== stateMachine.appliedTerm;
     this.baselineTerm = stateMachine.appliedTerm;
     if (isNewTerm) this.baselineDataBytes = undefined;
-    if (isNewTerm || dataBytes < quotaBytes) this.baselineLeaseCount = stateMachine.tableSize('leases');
+    if (isNewTerm || dataBytes < quotaBytes) {
+      this.baselineLeaseCounts.ordinary = stateMachine.leaseCount('ordinary');
+      this.baselineLeaseCounts.ttl = stateMachine.leaseCount('ttl');
+    }
     this.baselineDataBytes ??= dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes;
     this.baselineDataBytes = Math.max(quotaBytes, Math.min(this.baselineDataBytes, dataBytes));
     return this.baselineDataBytes;

@@ -157,6 +157,7 @@ const requestFormatters: TraceFormatters<EngineRequest> = {
   readTransaction: () => 'transaction',
   revisionAt: ({ wallTimeMs }) => `revision at ${new Date(wallTimeMs).toISOString()}`,
   leases: ({ after }) => `leases after ${after}`,
+  leaseTimes: ({ leases }) => `time left of ${leases.length} leases`,
   leaseKeys: ({ leaseId }) => `keys of lease ${leaseId}`,
   raiseFormat: ({ level }) => `upgrade the format level to ${level}`,
   changeMember: ({ change, nodeId }) => `${change} member ${nodeId}`,
@@ -168,6 +169,7 @@ const responseFormatters: TraceFormatters<EngineResult> = {
   getResponse: ({ record, revision }) =>
     `${record === undefined ? 'nothing' : `revision ${record.modRevision}`} at revision ${revision}`,
   leases: ({ leases }) => `${leases.length} leases`,
+  leaseTimes: ({ leases }) => `${leases.length} leases`,
   leaseKeys: ({ keys }) => `${keys.length} keys`,
   changesResponse: ({ changes }) => `${changes.length} changes`,
   revisionAtResponse: ({ revision }) => `revision ${revision}`,

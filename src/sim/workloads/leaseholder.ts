@@ -82,7 +82,9 @@ export class Leaseholder {
     const { ttlMs } = this.plan;
     const sentAt = engine.readClocks();
     const id = engine.randomId();
-    this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs } }, (response) => {
+    // A TTL lease is stored differently, but must not expire early or late either, so a quarter of the leases are such.
+    const mark = id % 4 === 0 ? ({ holdsTtlKeys: true } as const) : {};
+    this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs, ...mark } }, (response) => {
       if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.grantLease());
       const calls = {
         revoke: () => Promise.resolve(),

@@ -17,6 +17,8 @@ import {
   rangeBound,
   uint,
   enumField,
+  defineRow,
+  rowListField,
   type FieldValues,
 } from '../fields.js';
 import {
@@ -225,6 +227,13 @@ const leaseKeysFrame = defineFrame(18, 'leaseKeys', {
 });
 export type LeaseKeysRequest = FrameValue<typeof leaseKeysFrame>;
 
+/** The time left of leases. Each is named with one of its keys, on which the caller needs the right to read. */
+const leaseTimesFrame = defineFrame(26, 'leaseTimes', {
+  ...readRequestFields,
+  leases: rowListField(defineRow('lease', { leaseId: positiveUint, key }), wireLimits.leaseTimesMax),
+});
+export type LeaseTimesRequest = FrameValue<typeof leaseTimesFrame>;
+
 /** Asks the leader for the members and their health. */
 const membersFrame = extendFrame(defineFrame(19, 'members', timedRequestFields), {
   /** The leader first tests whether the voters store and apply entries. Only for a node whose hello has `probesVoters`. */
@@ -318,6 +327,7 @@ export const clientFrames = {
   revisionAt: revisionAtFrame,
   leases: leasesFrame,
   leaseKeys: leaseKeysFrame,
+  leaseTimes: leaseTimesFrame,
   members: membersFrame,
   changeMember: changeMemberFrame,
   join: joinFrame,

@@ -347,6 +347,18 @@ const leaseKeysFrame = defineFrame(17, 'leaseKeys', {
 });
 export type LeaseKeysResponse = FrameValue<typeof leaseKeysFrame>;
 
+const leaseTimeFields = { leaseId: positiveUint, remainingMs: count, holdsTtlKeys: boolean };
+export type LeaseTime = FieldValues<typeof leaseTimeFields>;
+
+const leaseTimesFrame = defineFrame(25, 'leaseTimes', {
+  requestId,
+  /** The cluster's format level, from which a client learns whether it can grant TTL leases. */
+  formatLevel: count,
+  /** It omits a lease that has ended, and an ordinary lease that no longer holds the given key. */
+  leases: rowListField(defineRow('lease', leaseTimeFields), wireLimits.leaseTimesMax),
+});
+export type LeaseTimesResponse = FrameValue<typeof leaseTimesFrame>;
+
 const memberSummaryFields = {
   nodeId,
   address: ascii(fieldLimits.addressLengthMax),
@@ -436,6 +448,7 @@ export const serverFrames = {
   revisionAtResponse,
   leases: leasesFrame,
   leaseKeys: leaseKeysFrame,
+  leaseTimes: leaseTimesFrame,
   members: membersFrame,
   memberChanged: memberChangedFrame,
   joined: joinResponse,

@@ -1,6 +1,6 @@
 // Codecs for the lease operations.
 //
-//   grantLease:   u64 leaseId, u64 ttlMs; flag 1: the lease is shared
+//   grantLease:   u64 leaseId, u64 ttlMs; flag 1: the lease is shared, or flag 2: it is a TTL lease
 //   keepLeases:   u16 count, then `count` u64 leaseIds
 //   revokeLease:  u64 leaseId
 
@@ -25,21 +25,24 @@ import {
 type LeaseOperation = GrantLeaseOperation | RenewLeasesOperation | RevokeLeaseOperation;
 
 const sharedLeaseFlag = 1;
+const ttlLeaseFlag = 2;
 
 export const leaseCodecs: {
   readonly [K in LeaseOperation['kind']]: OperationCodec<Extract<LeaseOperation, { readonly kind: K }>>;
 } = {
   grantLease: {
     number: 11,
-    flags: ({ shared }) => (shared === true ? sharedLeaseFlag : 0),
+    flags: ({ shared, holdsTtlKeys }) =>
+      (shared === true ? sharedLeaseFlag : 0) | (holdsTtlKeys === true ? ttlLeaseFlag : 0),
     sizeBytes: () => 2 * uintBytes,
     write: (into, at, { leaseId, ttlMs }) => {
       writeUint(into, at, leaseId);
       writeUint(into, at + uintBytes, ttlMs);
     },
     check: (bytes, at, end, flags, found) => {
-      if (flags > sharedLeaseFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
+      if (flags > ttlLeaseFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
       if (flags === sharedLeaseFlag) addFeature(found, 'etcdOption');
+      if (flags === ttlLeaseFlag) addFeature(found, 'ttlLease');
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
@@ -51,6 +54,7 @@ export const leaseCodecs: {
       leaseId: readUint(bytes, at),
       ttlMs: readUint(bytes, at + uintBytes),
       ...(flags === sharedLeaseFlag ? { shared: true } : {}),
+      ...(flags === ttlLeaseFlag ? { holdsTtlKeys: true } : {}),
     }),
   },
   keepLeases: {

@@ -6,7 +6,7 @@
 //                 number, or a u32 length and the value. A single key is a start without the span flag.
 //   get:          u16 key length, key
 //   range:        u64 limit, u16 start length, u16 end length, start, end
-//   mutate:       like a put; the flags select the mutation, and the value is the operand
+//   mutate:       like a put; the flags select the mutation, and the value is the operand; with flag 128, a u64 leaseId follows
 //   putStamped:   like a put, with the prefix as its key
 //   readable:     u64 revision
 
@@ -81,6 +81,7 @@ const mutationNumbers: Readonly<Record<MutateStep['how'], number>> = {
   append: 3,
 };
 const mutationsByNumber = namesByCode(mutationNumbers);
+const mutationLeaseFlag = 128;
 
 type Step<K extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: K }>;
 type StepCodec<S extends TransactionStep> = Omit<OperationCodec<S>, 'check'> & {
@@ -141,16 +142,24 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   },
   mutate: {
     number: 9,
-    flags: ({ how }) => mutationNumbers[how],
-    sizeBytes: ({ key, operand }) => keyValueBytes(key, operand),
-    write: (into, at, { key, operand }) => writeKeyValue(into, at, key, operand),
-    check: (bytes, at, end, flags) => {
+    flags: ({ how, leaseId }) => mutationNumbers[how] | (leaseId === undefined ? 0 : mutationLeaseFlag),
+    sizeBytes: ({ key, operand, leaseId }) => keyValueBytes(key, operand) + leaseBytes(leaseId),
+    write: (into, at, { key, operand, leaseId }) => {
+      writeKeyValue(into, at, key, operand);
+      if (leaseId !== undefined) writeUint(into, at + keyValueBytes(key, operand), leaseId);
+    },
+    check: (bytes, at, end, flags, found) => {
       readMutation(flags);
-      return checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
+      const next = checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
+      if ((flags & mutationLeaseFlag) === 0) return next;
+      addFeature(found, 'ttlLease');
+      return checkLease(bytes, next, end, leaseFlag, found);
     },
     read: (bytes, at, flags) => {
       const [key, operand] = readKeyValue(bytes, at);
-      return { kind: 'mutate', key, how: readMutation(flags), operand };
+      const step = { kind: 'mutate', key, how: readMutation(flags), operand } as const;
+      if ((flags & mutationLeaseFlag) === 0) return step;
+      return { ...step, leaseId: readUint(bytes, at + keyValueBytes(key, operand)) };
     },
   },
   putStamped: {
@@ -223,7 +232,7 @@ export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
 
 /** Throws `PROTOCOL` if the flags name no mutation. */
 function readMutation(flags: number): MutateStep['how'] {
-  return mutationsByNumber[flags] ?? throwMalformed(`a mutate has invalid flags ${flags}`);
+  return mutationsByNumber[flags & ~mutationLeaseFlag] ?? throwMalformed(`a mutate has invalid flags ${flags}`);
 }
 
 function getStepCodec(kind: TransactionStep['kind']): StepCodec<TransactionStep> {

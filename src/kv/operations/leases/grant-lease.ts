@@ -13,17 +13,19 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // This operation touches no key.
   },
 
-  apply({ txn, tables }, context, { leaseId, ttlMs, shared }) {
+  apply({ txn, tables }, context, { leaseId, ttlMs, shared, holdsTtlKeys = false }) {
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
     if (ttlMs > ttlMsMax) return txn.buildResult('INVALID_ARGUMENT', 0);
     // A shared lease records its grantor only while access control is on.
     const grantor = tables.access.state.isEnabled ? context.principal : undefined;
     const principal = shared === true ? sharedOwner(grantor) : context.principal;
-    const isOverShare = tables.leases.countForOwner(principal) >= tables.access.userLimit(context.principal, 'leases');
+    const userLimit = tables.access.userLimit(context.principal, 'leases');
+    const isOverShare = !tables.leases.capacity.userAdmits({ owner: principal, holdsTtlKeys }, userLimit);
     if (isOverShare && tables.leases.get(leaseId) === undefined) return txn.buildResult('LEASE_LIMIT', 0);
-    // No other effect of the command includes the lease's owner, so add the owner to the state hash here.
+    // No other effect of the command includes the lease's owner and mark, so add them to the state hash here.
     if (principal !== undefined) context.effectsHash.addText(principal);
-    return txn.buildResult(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal), 0);
+    if (holdsTtlKeys) context.effectsHash.addText('holdsTtlKeys');
+    return txn.buildResult(tables.leases.grant(leaseId, ttlMs, context.clusterTimeMs, principal, holdsTtlKeys), 0);
   },
 };

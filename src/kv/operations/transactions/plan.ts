@@ -312,7 +312,8 @@ export class TransactionPlan implements Prefetch {
       this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
       return;
     }
-    this.writes.push({ key, value, leaseId: latestMeta?.leaseId ?? 0 });
+    if (latestMeta === undefined) this.planLeaseAttachment(key, step.leaseId);
+    this.writes.push({ key, value, leaseId: latestMeta?.leaseId ?? step.leaseId ?? 0 });
     this.putBytesByKey.set(key, key.length + value.length);
     // The response includes the new value.
     this.keyCounter.countReturnedEntries(1);

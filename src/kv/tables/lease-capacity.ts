@@ -1,0 +1,80 @@
+// Counts leases and their bytes against the limits of the cluster and of each user. TTL leases may fill a limit. An
+// ordinary lease is admitted as if a reserve of them did not exist, so expiring keys cannot use up the locks. Without TTL
+// leases the limits are those of the earlier format levels. These rules are part of the format: replicas must agree.
+
+import { kvLimits, type PrincipalName } from '../commands.js';
+import { OwnerCounts } from './owner.js';
+
+interface CountedLease {
+  readonly owner: PrincipalName | undefined;
+  readonly holdsTtlKeys: boolean;
+}
+
+/** How much of one limit is in use. */
+export interface LeaseUsage {
+  readonly used: number;
+  readonly limit: number;
+  readonly unit: 'leases' | 'bytes';
+  /** Absent for a limit of the cluster. */
+  readonly user?: string;
+}
+
+interface Totals {
+  count: number;
+  bytes: number;
+  readonly owners: OwnerCounts;
+}
+
+export class LeaseCapacity {
+  private readonly all: Totals = { count: 0, bytes: 0, owners: new OwnerCounts() };
+  private readonly ttl: Totals = { count: 0, bytes: 0, owners: new OwnerCounts() };
+
+  countOfKind(holdsTtlKeys: boolean): number {
+    return holdsTtlKeys ? this.ttl.count : this.all.count - this.ttl.count;
+  }
+
+  addLease({ owner, holdsTtlKeys }: CountedLease, by: 1 | -1): void {
+    this.all.count += by;
+    this.all.owners.add(owner, by);
+    if (!holdsTtlKeys) return;
+    this.ttl.count += by;
+    this.ttl.owners.add(owner, by);
+  }
+
+  addBytes({ holdsTtlKeys }: CountedLease, bytes: number): void {
+    this.all.bytes += bytes;
+    if (holdsTtlKeys) this.ttl.bytes += bytes;
+  }
+
+  clusterAdmits(lease: CountedLease): boolean {
+    const count = this.all.count - reserveFor(lease, this.ttl.count, kvLimits.reservedLeases);
+    return count < kvLimits.leasesMax && this.hasBytesFor(lease);
+  }
+
+  userAdmits(lease: CountedLease, userLimit: number): boolean {
+    const reserve = reserveFor(lease, this.ttl.owners.countFor(lease.owner), kvLimits.reservedUserLeases);
+    return this.all.owners.countFor(lease.owner) - reserve < userLimit;
+  }
+
+  hasBytesFor(lease: CountedLease): boolean {
+    return (
+      this.all.bytes - reserveFor(lease, this.ttl.bytes, kvLimits.reservedLeaseBytes) < kvLimits.leaseTableBytesMax
+    );
+  }
+
+  /** The limit of which the largest share is in use. */
+  highestUsage(limitOfUser: (user: string) => number): LeaseUsage {
+    const usages: LeaseUsage[] = [
+      { used: this.all.count, limit: kvLimits.leasesMax, unit: 'leases' },
+      { used: this.all.bytes, limit: kvLimits.leaseTableBytesMax, unit: 'bytes' },
+    ];
+    for (const [user, used] of this.all.owners.entries()) {
+      if (user !== undefined) usages.push({ used, limit: limitOfUser(user), unit: 'leases', user });
+    }
+    return usages.reduce((highest, next) => (next.used / next.limit > highest.used / highest.limit ? next : highest));
+  }
+}
+
+function reserveFor({ holdsTtlKeys }: CountedLease, usedByTtlLeases: number, reserve: number): number {
+  return holdsTtlKeys ? 0 : Math.min(usedByTtlLeases, reserve);
+}
