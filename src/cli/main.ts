@@ -33,6 +33,7 @@ const commandGroups: readonly CommandGroup[] = [
     names: ['put', 'get', 'delete', 'range', 'count'],
     load: async () => (await import('./commands/keys.js')).addKeyCommands,
   },
+  { names: ['ttl'], load: async () => (await import('./commands/ttl.js')).addTtlCommand },
   { names: ['txn'], load: async () => (await import('./commands/txn.js')).addTransactionCommand },
   {
     names: ['history', 'diff', 'undo', 'revision-at', 'compact'],

@@ -24,6 +24,7 @@ import type {
   GetResult,
   HistoryOptions,
   IncrementOptions,
+  KeyTtl,
   LeaderOptions,
   LeadOptions,
   LeaseLike,
@@ -36,9 +37,11 @@ import type {
   RangeOptions,
   RangeSelection,
   ReadOptions,
+  SetTtlOptions,
   TransactOptions,
   TryLockOptions,
   UndoOptions,
+  UpdateOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
@@ -128,7 +131,7 @@ export interface Keys {
   /**
    * Updates a key atomically: reads it, calls `fn`, and writes the result with a compare-and-swap, retrying
    * on conflict. Returns the entry that was written or, if `fn` returned `undefined`, the unchanged entry
-   * (`undefined` if the key does not exist).
+   * (`undefined` if the key does not exist). The key keeps its TTL or lease, unless `ttlMs` sets a new TTL.
    *
    * One client's updates of the same key run in order. At most 10,000 updates may wait per client; more fail
    * with OVERLOADED. Competing clients back off so that each makes progress. `timeoutMs` covers the wait and
@@ -144,7 +147,36 @@ export interface Keys {
    * await kv.update('tags', (entry) => JSON.stringify([...(entry?.json<string[]>() ?? []), 'new']));
    * ```
    */
-  update(key: BytesLike, fn: UpdateFunction, options?: WriteOptions): Promise<Entry | undefined>;
+  update(key: BytesLike, fn: UpdateFunction, options?: UpdateOptions): Promise<Entry | undefined>;
+
+  /**
+   * Reads how long a key has left, whichever user set its TTL or lease. Returns `undefined` if the key does not exist.
+   * The time can be up to 5% more than the `ttlMs` that was set.
+   *
+   * Fails with UNSUPPORTED on a node older than 0.5.0, and as `get` does.
+   *
+   * @example
+   * ```ts
+   * const ttl = await kv.getTtl('sessions/ada');
+   * console.log(ttl?.remainingMs);
+   * ```
+   */
+  getTtl(key: BytesLike, options?: CallOptions): Promise<KeyTtl | undefined>;
+
+  /**
+   * Gives a key a TTL of 1,000 ms to 30 days from now or, with `null`, makes it permanent. The key keeps its value and
+   * leaves its lease, if it had one. This is a write: the key gets a new revision, and watches see a put. Returns
+   * `undefined` if the key does not exist.
+   *
+   * Fails with UNSUPPORTED below format level 9, and as `put` does.
+   *
+   * @example
+   * ```ts
+   * const isSignedIn = (await kv.setTtl('sessions/ada', 1_800_000)) !== undefined;
+   * await kv.setTtl('carts/ada', null);
+   * ```
+   */
+  setTtl(key: BytesLike, ttlMs: number | null, options?: SetTtlOptions): Promise<PutResult | undefined>;
 
   /**
    * Deletes a key or a range. If nothing matches, `deleted` is 0. A range of more than 10,000 keys or 8 MiB

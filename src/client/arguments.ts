@@ -208,8 +208,14 @@ export function checkValue(value: unknown, name = 'value'): Uint8Array {
 }
 
 /** Whether a put has options that rule out the fast path of one plain write. */
-export function hasAdvancedPutOptions({ previous, lease, ttlMs, guard }: PutOptions): boolean {
-  return previous !== undefined || lease !== undefined || ttlMs !== undefined || guard !== undefined;
+export function hasAdvancedPutOptions({ previous, lease, ttlMs, keepLease, guard }: PutOptions): boolean {
+  return (
+    previous !== undefined ||
+    lease !== undefined ||
+    ttlMs !== undefined ||
+    keepLease !== undefined ||
+    guard !== undefined
+  );
 }
 
 export function checkUpdateFunction(value: unknown): UpdateFunction {

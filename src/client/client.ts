@@ -31,6 +31,7 @@ import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
 import { createHistoryCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
 import { diff, readKeyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
+import { leaseTimes, LeaseTimes } from './leases/lease-times.js';
 import { Leases } from './leases/leases.js';
 import { TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
@@ -52,6 +53,7 @@ import type {
   GetResult,
   HistoryOptions,
   IncrementOptions,
+  KeyTtl,
   LeaderOptions,
   LeadOptions,
   LeaseLike,
@@ -64,9 +66,11 @@ import type {
   RangeOptions,
   RangeSelection,
   ReadOptions,
+  SetTtlOptions,
   TransactOptions,
   TryLockOptions,
   UndoOptions,
+  UpdateOptions,
   WatchOptions,
   WatchPosition,
   WriteOptions,
@@ -87,7 +91,7 @@ import type { TransactCalls } from './transactions/attempt.js';
 import { ConflictQueues } from './transactions/conflict-queues.js';
 import { buildIncrement } from './transactions/increment.js';
 import { transact } from './transactions/transact.js';
-import { collectTtls, findLimitErrorWithLeases, withLeases } from './transactions/ttl-steps.js';
+import { collectTtls, findLimitErrorWithLeases, parseExpiry, withLeases } from './transactions/ttl-steps.js';
 import type {
   BatchResult,
   IncrementResult,
@@ -99,7 +103,7 @@ import type {
 } from './transactions/types.js';
 import { parseBatch, buildGetMany, buildOutcome, toTransactionOperation } from './transactions/operations.js';
 import { isTraced, traceRequest } from './tracing.js';
-import { UpdateRunner } from './update.js';
+import { UpdateRunner, type UpdateWrite } from './update.js';
 import { parseWatchQuery } from './watch/arguments.js';
 import { parseChangesRequest, toChangesPage } from './watch/changes-since.js';
 import { OpenLiveView } from './watch/live-view.js';
@@ -111,6 +115,7 @@ export class KvorumClient implements Kvorum {
   readonly members: MembersClient;
   readonly access: Access;
   readonly clock: ClientClock;
+  readonly #leaseTimes: LeaseTimes;
   readonly #engine: ClientEngine;
   readonly #submitter: RequestSubmitter;
   readonly #conflictQueues: ConflictQueues;
@@ -165,8 +170,11 @@ export class KvorumClient implements Kvorum {
       nowMs: () => engine.nowMs(),
       timeoutMs,
     });
+    this.#leaseTimes = new LeaseTimes(this.#requester);
     this.#ttlKeys = new TtlKeys(engine, {
-      grant: (ttlMs, timeLeftMs) => this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }),
+      level: this.#leaseTimes,
+      grant: (ttlMs, timeLeftMs, holdsTtlKeys) =>
+        this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }, holdsTtlKeys),
       renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
       countKeys: async (id, options) => {
         const request = { kind: 'leases', after: id - 1, limit: 1, ...readFieldsAtRevision(0) } as const;
@@ -215,23 +223,59 @@ export class KvorumClient implements Kvorum {
   async update(
     key: BytesLike,
     fn: UpdateFunction,
-    options: WriteOptions = check.noOptions,
+    options: UpdateOptions = check.noOptions,
   ): Promise<Entry | undefined> {
     const given = check.checkOptions(options, 'update');
     const keyBytes = check.checkKey(key);
     const signal = check.checkSignal(given.signal);
     const guard = check.checkGuard(given.guard);
+    const ttlMs = given.ttlMs === undefined ? undefined : check.checkTtl(given.ttlMs);
     return this.#updateRunner.run({
       key: keyBytes,
       fn: check.checkUpdateFunction(fn),
       timeoutMs: check.checkTimeout(given.timeoutMs, this.#timeoutMs),
       signal,
       get: (timeoutMs) => this.#call<'get'>(buildGet(keyBytes, check.noOptions), { timeoutMs, signal }),
-      put: (operation, timeoutMs) =>
-        guard === undefined
-          ? this.#call<'write'>({ kind: 'write', operation }, { timeoutMs, signal })
-          : this.#callWithGuard<'write'>({ kind: 'write', operation, guard }, guard, { timeoutMs, signal }),
+      put: (operation, leaseId, timeoutMs) => {
+        if (ttlMs === undefined) return this.#putKeepingLease(operation, leaseId, guard, { timeoutMs, signal });
+        // `UpdateRunner` adds the context to errors.
+        const timed: TtlWrite = {
+          ttlsMs: [ttlMs],
+          isTransaction: false,
+          timeoutMs,
+          signal,
+          addErrorContext: (error) => error,
+        };
+        return this.#ttlKeys.write(timed, async (leaseOf, timeLeftMs) => {
+          const leased = { ...operation, leaseId: leaseOf(ttlMs) };
+          const response = await this.#sendPut(leased, guard, { timeoutMs: timeLeftMs, signal });
+          return { response, leaseId: leased.leaseId };
+        });
+      },
     });
+  }
+
+  async getTtl(key: BytesLike, options: CallOptions = check.noOptions): Promise<KeyTtl | undefined> {
+    const given = check.checkOptions(options, 'getTtl');
+    return this.#leaseTimes.readKeyTtl(check.checkKey(key), given);
+  }
+
+  async setTtl(
+    key: BytesLike,
+    ttlMs: number | null,
+    options: SetTtlOptions = check.noOptions,
+  ): Promise<PutResult | undefined> {
+    const given = check.checkOptions(options, 'setTtl');
+    const put = { kind: 'put', key: check.checkKey(key), value: new Uint8Array(0), keepValue: true } as const;
+    const expiry = ttlMs === null ? undefined : { ttlMs: check.checkTtl(ttlMs) };
+    if (given.ifRevision !== undefined) {
+      const revision = check.checkRevision(given.ifRevision, 'ifRevision', 1);
+      return this.#putWithOptions({ ...put, condition: { kind: 'modRevision', revision } }, { ...given, ...expiry });
+    }
+    const compare = [{ kind: 'createRevision', of: put.key, relation: '>', number: 0 }] as const;
+    const operation = { kind: 'transaction', compare, success: [{ ...put, ...expiry }], failure: [] } as const;
+    const response = await this.#commit(operation, given);
+    return buildOutcome(operation, response).succeeded ? { revision: response.revision } : undefined;
   }
 
   async delete(target: BytesLike | RangeSelection, options: DeleteOptions = check.noOptions): Promise<DeleteResult> {
@@ -542,6 +586,11 @@ export class KvorumClient implements Kvorum {
     return openBackup(this.#engine, check.checkOptions(options, 'backup'), this.#timeoutMs);
   }
 
+  /** @internal For the mirror. */
+  [leaseTimes](): LeaseTimes {
+    return this.#leaseTimes;
+  }
+
   /** @internal For `kvorum scrub`. */
   [scrubMethod](nodeId: string, timeoutMs: number, onProgress: (report: ScrubReport) => void): Promise<ScrubReport> {
     return scrubNode(this.#engine, nodeId, timeoutMs, onProgress);
@@ -582,20 +631,45 @@ export class KvorumClient implements Kvorum {
 
   async #putWithOptions(operation: PutOperation, given: PutOptions): Promise<PutResult> {
     const wantsPrevious = check.checkBooleanOption(given.previous, 'previous');
-    const leaseId = check.checkLeaseId(given.lease);
-    const put = async (under: LeaseId | undefined, options: WriteOptions): Promise<PutResult> => {
-      const leased = under === undefined ? operation : { ...operation, leaseId: under };
+    const expiry = parseExpiry(given);
+    const put = async (leased: PutOperation, options: WriteOptions): Promise<PutResult> => {
       if (!wantsPrevious) return { revision: (await this.#write(leased, options)).revision };
       const { revision, previous } = await writeAndReadPrevious(this.#requester, leased, options);
       return { revision, previous };
     };
-    if (given.ttlMs === undefined) return put(leaseId, given);
-    if (leaseId !== undefined) throw check.invalidArgumentError('lease and ttlMs exclude each other; give one of them');
-    const ttlMs = check.checkTtl(given.ttlMs);
+    if (expiry === undefined || !('ttlMs' in expiry)) return put({ ...operation, ...expiry }, given);
+    const { ttlMs } = expiry;
     return this.#ttlKeys.write(
       this.#prepareTtlWrite({ kind: 'write', operation }, [ttlMs], given),
-      (leaseOf, timeLeftMs) => put(leaseOf(ttlMs), { ...given, timeoutMs: timeLeftMs }),
+      (leaseOf, timeLeftMs) => put({ ...operation, leaseId: leaseOf(ttlMs) }, { ...given, timeoutMs: timeLeftMs }),
     );
+  }
+
+  /** Below the format level of `keepLease`, the key is attached again, which only the lease's owner may do. */
+  async #putKeepingLease(
+    put: PutOperation,
+    leaseId: LeaseId,
+    guard: Guard | undefined,
+    options: CallOptions,
+  ): Promise<UpdateWrite> {
+    try {
+      return {
+        response: await this.#sendPut(leaseId === 0 ? put : { ...put, keepLease: true }, guard, options),
+        leaseId,
+      };
+    } catch (error) {
+      if (leaseId === 0 || !KvorumError.is(error, 'UNSUPPORTED') || error.outcome !== 'none') throw error;
+      return { response: await this.#sendPut({ ...put, leaseId }, guard, options), leaseId };
+    }
+  }
+
+  /** Unlike `#write`, it returns a conflict, and adds no context to an error. */
+  async #sendPut(operation: PutOperation, guard: Guard | undefined, options: CallOptions): Promise<WriteResponse> {
+    const response = await (guard === undefined
+      ? this.#call<'write'>({ kind: 'write', operation }, options)
+      : this.#callWithGuard<'write'>({ kind: 'write', operation, guard }, guard, options));
+    if (response instanceof KvorumError) throw response;
+    return response;
   }
 
   /** Checks the options of a write with TTLs, before a lease is granted for it. */

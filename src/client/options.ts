@@ -201,6 +201,11 @@ export interface PutOptions extends WriteOptions {
    */
   readonly ttlMs?: number | undefined;
   /**
+   * Keep the key's TTL or lease, whichever user set it. Fails with INVALID_ARGUMENT if the key does not exist. Cannot
+   * be combined with `lease` or `ttlMs`. Default false.
+   */
+  readonly keepLease?: boolean | undefined;
+  /**
    * Compare-and-swap: write only if the key's `modRevision` equals this, or fail with CONFLICT. 0 means that
    * the key must not exist, like `ifAbsent`. Default: no condition.
    */
@@ -212,6 +217,18 @@ export interface PutOptions extends WriteOptions {
   readonly ifAbsent?: boolean | undefined;
   /** Return the replaced entry as `previous`. Costs one read after the write. Default false. */
   readonly previous?: boolean | undefined;
+}
+
+/** Options of `update`. */
+export interface UpdateOptions extends WriteOptions {
+  /** Give the key this TTL from the write on, as `put` does. Default: the key keeps its TTL or lease. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** Options of `setTtl`. */
+export interface SetTtlOptions extends WriteOptions {
+  /** Write only if the key's `modRevision` equals this, or fail with CONFLICT. At least 1; default: no condition. */
+  readonly ifRevision?: Revision | undefined;
 }
 
 /** Options of `delete`. */
@@ -517,12 +534,15 @@ export const optionNames = {
     previous: true,
     lease: true,
     ttlMs: true,
+    keepLease: true,
     ...writeOptionNames,
   }),
   get: fieldNames<ReadOptions>(readOptionNames),
   getWithRevision: fieldNames<ReadOptions>(readOptionNames),
   getMany: fieldNames<ReadOptions>(readOptionNames),
-  update: fieldNames<WriteOptions>(writeOptionNames),
+  update: fieldNames<UpdateOptions>({ ttlMs: true, ...writeOptionNames }),
+  getTtl: fieldNames<CallOptions>(callOptionNames),
+  setTtl: fieldNames<SetTtlOptions>({ ifRevision: true, ...writeOptionNames }),
   delete: fieldNames<DeleteOptions>({ ifRevision: true, previous: true, ...writeOptionNames }),
   range: fieldNames<RangeOptions>({
     ...rangeSelectionNames,
@@ -539,7 +559,13 @@ export const optionNames = {
   increment: fieldNames<IncrementOptions>({ previous: true, ttlMs: true, ...writeOptionNames }),
   transact: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
   transactWithRevision: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
-  scopePut: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
+  scopeIncrement: fieldNames<Pick<IncrementOptions, 'ttlMs'>>({ ttlMs: true }),
+  scopePut: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs' | 'keepLease'>>({
+    lease: true,
+    ttlMs: true,
+    keepLease: true,
+  }),
+  scopePutStamped: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
   lease: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
   keepAlive: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
   keep: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
@@ -606,6 +632,16 @@ export interface PutResult {
   readonly revision: Revision;
   /** With the option `previous`: the entry before the write, or `undefined` if the key did not exist. */
   readonly previous?: Entry | undefined;
+}
+
+/** The result of `getTtl`. */
+export interface KeyTtl {
+  /** The time until the key's TTL or lease ends, unless that is renewed; `null` if the key does not expire. */
+  readonly remainingMs: number | null;
+  /** The revision of the key's last write, for `ifRevision`. */
+  readonly modRevision: Revision;
+  /** The lease that holds the key, or 0. */
+  readonly leaseId: number;
 }
 
 /** The result of `delete`. */

@@ -10,7 +10,7 @@
 
 import { copyBytes, type ByteString } from '../base/bytes.js';
 import { KvorumError } from '../base/errors.js';
-import type { KeyRecord, PutOperation } from '../kv/commands.js';
+import type { KeyRecord, LeaseId, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
 import { sleepRandom } from './clock.js';
 import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-signals.js';
@@ -28,7 +28,14 @@ export interface UpdateCall {
   readonly signal: AbortSignal | undefined;
   /** Reads the latest entry. */
   get(timeoutMs: number): Promise<GetResponse | KvorumError>;
-  put(operation: PutOperation, timeoutMs: number): Promise<WriteResponse | KvorumError>;
+  /** Writes the key, which is on the lease `leaseId`, and keeps that lease or sets a new TTL. */
+  put(operation: PutOperation, leaseId: LeaseId, timeoutMs: number): Promise<UpdateWrite>;
+}
+
+export interface UpdateWrite {
+  readonly response: WriteResponse;
+  /** The key's lease if the write has succeeded. */
+  readonly leaseId: LeaseId;
 }
 
 /** Removes a waiting update from its queue, either to run it or to fail it with `error`. */
@@ -128,13 +135,13 @@ export class UpdateRunner {
       if (value === undefined) return { record, completedWrite: undefined };
       const condition = { kind: 'modRevision', revision: record?.modRevision ?? 0 } as const;
       const put = { kind: 'put', key, value, condition } as const;
-      // An update keeps the key attached to its lease.
-      const leaseId = record?.leaseId ?? 0;
-      const operation = leaseId === 0 ? put : { ...put, leaseId };
-      const response = await update.put(operation, this.#remainingMs(deadlineMs));
-      if (response instanceof KvorumError) throw withUpdateContext(response, key);
+      const { response, leaseId } = await update
+        .put(put, record?.leaseId ?? 0, this.#remainingMs(deadlineMs))
+        .catch((error: unknown) => {
+          throw KvorumError.is(error) ? withUpdateContext(error, key) : error;
+        });
       if (response.code === 'OK') {
-        record = recordAfterPut(key, value, response.revision, record);
+        record = recordAfterPut(key, value, response.revision, leaseId, record);
         return { record, completedWrite: { record, sentAtMs, conflictCount } };
       }
       record = response.current;
@@ -259,8 +266,9 @@ function recordAfterPut(
   key: ByteString,
   value: Uint8Array,
   revision: number,
+  leaseId: LeaseId,
   before: KeyRecord | undefined,
 ): KeyRecord {
-  const { createRevision = revision, version = 0, leaseId = 0 } = before ?? {};
+  const { createRevision = revision, version = 0 } = before ?? {};
   return { key, value, createRevision, modRevision: revision, version: version + 1, leaseId };
 }

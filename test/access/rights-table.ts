@@ -1,6 +1,7 @@
 // The table of operations and the rights that they need. Each call touches only keys under `t/`.
 
-import type { AccessRoleDefinition, AccessVerb, Kvorum, Step } from '../../src/client/index.js';
+import type { AccessRoleDefinition, AccessVerb, Kvorum, Step, KvorumClient } from '../../src/client/index.js';
+import { leaseTimes } from '../../src/client/leases/lease-times.js';
 import { formatLevels } from '../../src/kv/format-level.js';
 
 export type Need = 'read' | 'write' | AccessVerb | 'root';
@@ -52,6 +53,11 @@ export const rightsTable: readonly Row[] = [
     await watch.started;
   }),
   row('put', ['write'], (kv) => kv.put(key, '1')),
+  row('getTtl', ['read'], (kv) => kv.getTtl(key)),
+  row('time left of a lease', ['read'], (kv) =>
+    (kv as KvorumClient)[leaseTimes]().readTtlLeases([{ leaseId: 1, key }], {}),
+  ),
+  row('setTtl', ['read', 'write'], (kv) => kv.setTtl(key, null)),
   row('delete', ['write'], (kv) => kv.delete(key)),
   row('delete of a range', ['write'], (kv) => kv.delete({ prefix })),
   row('put with a condition', ['read', 'write'], (kv) => kv.put(key, '1', { ifRevision: 1 })),

@@ -195,10 +195,14 @@ describe('options', () => {
   const read = `consistency, revision, minRevision, readFrom, ${call}`;
   const selection = 'prefix, start, end';
   const calls: [string, (client: KvorumClient, options: never) => unknown, string][] = [
-    ['put', (c, options) => c.put('k', 'v', options), `ifRevision, ifAbsent, previous, lease, ttlMs, ${write}`],
+    [
+      'put',
+      (c, options) => c.put('k', 'v', options),
+      `ifRevision, ifAbsent, previous, lease, ttlMs, keepLease, ${write}`,
+    ],
     ['get', (c, options) => c.get('k', options), read],
     ['delete', (c, options) => c.delete('k', options), `ifRevision, previous, ${write}`],
-    ['update', (c, options) => c.update('k', () => 'v', options), write],
+    ['update', (c, options) => c.update('k', () => 'v', options), `ttlMs, ${write}`],
     ['range', (c, options) => c.range(options).all(), `${selection}, after, limit, reverse, keysOnly, ${read}`],
     ['count', (c, options) => c.count(options), `${selection}, ${read}`],
     ['status', (c, options) => c.status(options), call],

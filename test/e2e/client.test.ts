@@ -84,6 +84,7 @@ test('the examples of docs/guides/leases.md run as one program with the expected
     "true [ 'services/mail/1' ]",
     '0',
     "[ '10.0.0.7:25' ]",
+    'null',
     '1 1',
   ]);
 });

@@ -136,7 +136,8 @@ describe('salvage', () => {
   beforeAll(async () => {
     const { kv, stop, dataDirectory } = await startOne({});
     await kv.put('key-30', 'outdated');
-    for (const key of ['deleted', ...keys]) await kv.put(key, valueOf(key));
+    for (const key of ['deleted', ...keys])
+      await kv.put(key, valueOf(key), key === 'key-01' ? { ttlMs: 86_400_000 } : {});
     await kv.delete('deleted');
     await kv.access.putUser({ name: 'admin', roles: ['root'] });
     ({ token } = await kv.access.createToken('admin'));

@@ -16,10 +16,18 @@ test('a cluster of 0.1.0 is upgraded under load, with its client library still c
 
 test('a cluster of 0.2.0 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.2.0']));
-  expect(result).toMatchObject({ fromLevel: 9, toLevel: formatLevels.max, refusedBefore: [] });
+  expect(result).toMatchObject({
+    fromLevel: 9,
+    toLevel: formatLevels.max,
+    refusedBefore: ['increment step with a TTL'],
+  });
 });
 
 test('a cluster of 0.3.0 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.3.0']));
-  expect(result).toMatchObject({ fromLevel: 10, toLevel: formatLevels.max, refusedBefore: [] });
+  expect(result).toMatchObject({
+    fromLevel: 10,
+    toLevel: formatLevels.max,
+    refusedBefore: ['increment step with a TTL'],
+  });
 });

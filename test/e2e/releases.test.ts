@@ -14,7 +14,11 @@ afterEach(cleanUpAll);
 
 test('a cluster of the previous release is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases[previousRelease]));
-  expect(result).toMatchObject({ fromLevel: 10, toLevel: formatLevels.max, refusedBefore: [] });
+  expect(result).toMatchObject({
+    fromLevel: 10,
+    toLevel: formatLevels.max,
+    refusedBefore: ['increment step with a TTL'],
+  });
 });
 
 test('between the first release and this version, a call fails with the side to upgrade', async () => {

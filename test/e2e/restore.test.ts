@@ -88,6 +88,10 @@ test('a cluster that lost all its machines is restored from a backup', async () 
   for (let i = 0; i < 50; i++) await client.put(`kept/${i}`, String(i));
   const lock = await client.lock('job');
   await client.put('leased', '1', { lease: await client.lease({ ttlMs: 60_000 }) });
+  await client.put('voucher', '50');
+  const ttl = async (...flags: string[]): Promise<string> =>
+    (await runCommand(['ttl', 'voucher', '--timeout', '60s', ...flags], { environment })).stdout;
+  expect(await ttl('--set', '1d')).toMatch(/^revision \d+\n$/);
   const watch = startCommand(['watch', '--prefix', 'load/', '--current'], { environment });
   await untilPrints(watch, /synced/);
   const loaded = await saveUnderLoad(client, { cwd, environment });
@@ -123,6 +127,10 @@ test('a cluster that lost all its machines is restored from a backup', async () 
   const { revision } = await client.put('after', '1', { timeoutMs: 60_000 });
   expect(revision).toBeGreaterThan(2 ** 32);
   expect(await client.count({ prefix: 'kept/' })).toBe(50);
+  expect(await ttl()).toMatch(/^expires in 8\d{4}s\n$/);
+  await untilPrints(nodes[0] ?? expect.unreachable(), /kept 1 keys with a TTL; it dropped 0 .* and 2 on leases/);
+  await ttl('--remove');
+  expect([await ttl(), (await client.get('voucher'))?.text()]).toEqual(['no TTL\n', '50']);
   expect((await client.get('kept/7'))?.text()).toBe('7');
   for (const key of ['lost', 'leased', 'waiting']) expect(await client.get(key), key).toBeUndefined();
   expect((await client.range({ prefix: 'load/' }).all()).map(({ keyText }) => keyText)).toEqual(loaded);

@@ -214,6 +214,21 @@ describeWithProgram('chromium', 'the web console', (path) => {
     expect(await stored('config/theme')).toBe('light');
   });
 
+  test('shows the time left of a key, which a restored version keeps', async () => {
+    await kv.put('voucher', 'old');
+    await kv.put('voucher', 'new', { ttlMs: 5 * 3_600_000 });
+    const { leaseId } = (await kv.get('voucher')) ?? expect.unreachable();
+    await go('#/keys?key=voucher');
+    await shows('in 5 h');
+    await go('#/keys?key=voucher&tab=History');
+    await page.getByLabel('Allow changes').check();
+    await click('Restore');
+    await click('Restore', dialog());
+    await shows('The version was restored.');
+    expect(await kv.get('voucher')).toMatchObject({ version: 3, leaseId });
+    await kv.delete('voucher');
+  });
+
   test('warns that a restored key has lost its lease, and does not offer to delete the empty prefix', async () => {
     await go('#/keys?directory=');
     await shows('No key selected');

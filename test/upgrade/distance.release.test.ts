@@ -14,7 +14,11 @@ afterEach(cleanUpAll);
 
 test('a cluster of 0.3.0 is upgraded under load with a round trip of 30 ms', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.3.0']), 30);
-  expect(result).toMatchObject({ fromLevel: 10, toLevel: formatLevels.max, refusedBefore: [] });
+  expect(result).toMatchObject({
+    fromLevel: 10,
+    toLevel: formatLevels.max,
+    refusedBefore: ['increment step with a TTL'],
+  });
 });
 
 test('a survivor of this version and one of 0.3.0 do not split the vote with a round trip of 80 ms', async () => {

@@ -65,4 +65,9 @@ export const probes: readonly Probe[] = [
     level: commandLevels.etcdOption,
     request: (kv) => kv.put(largeKey, allowLargeValue(new Uint8Array(kvLimits.largeValueBytesMax))),
   },
+  {
+    name: 'increment step with a TTL',
+    level: commandLevels.ttlLease,
+    request: (kv) => kv.batch([{ increment: 'hits', ttlMs: 86_400_000 }]),
+  },
 ];

@@ -12,6 +12,7 @@ import { rollOutAccess } from './access-rollout.js';
 import { connectOf } from './builds.js';
 import { checkBulkDelete, writeBulkKeys } from './bulk-delete.js';
 import { MixedCluster } from './cluster.js';
+import { ExpiringKeys } from './expiring-keys.js';
 import { Load } from './load.js';
 import { largeKey, probes } from './probes.js';
 
@@ -44,12 +45,15 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   const tooNew = probes.filter(({ level }) => level > fromLevel);
   const hasSmallBulkDeletes = fromLevel >= commandLevels.etcdOption && fromLevel < commandLevels.largeBulkDelete;
   if (hasSmallBulkDeletes) await writeBulkKeys(kv);
+  const expiringKeys = new ExpiringKeys(oldClient, kv, fromLevel < commandLevels.etcdOption ? [] : endpoints);
+  await expiringKeys.write();
 
   // n1 returns to the earlier build once, which is allowed until the format level is raised.
   const steps = [...ids.map((id) => [id, root] as const), ['n1', earlier], ['n1', root]] as const;
   for (const [id, build] of steps) {
     await cluster.replace(id, build);
     await untilServing();
+    await expiringKeys.write();
     for (const { name, request } of tooNew)
       await assert.rejects(request(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
     if (hasSmallBulkDeletes && id === 'n2') await checkBulkDelete(kv, endpoints[1] ?? '', false);
@@ -60,6 +64,7 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   const toLevel = await untilCaughtUp(kv);
   assert.equal(toLevel, formatLevels.max);
   if (hasSmallBulkDeletes) await checkBulkDelete(kv, endpoints[1] ?? '', true);
+  await expiringKeys.verify();
   for (const { request, code } of probes)
     await (code === undefined ? request(kv) : assert.rejects(request(kv), { code }));
   if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);

@@ -38,7 +38,7 @@ function addExportCommand(program: Command): void {
     .description('export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64')
     .argument('[file]', 'output file, replaced only when the export is complete (default: stdout)')
     .option('--revision <revision>', 'export the keys as of this revision', integerParser(1))
-    .option('--leased', 'include keys attached to a lease; import writes them without a lease')
+    .option('--leased', 'include keys with a TTL or a lease; import makes them permanent')
     .option(
       '--from-backup <backup>',
       'read the keys from this backup file instead of a cluster; with --time or --revision, also a directory of backups',

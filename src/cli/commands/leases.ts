@@ -20,7 +20,7 @@ export function addLeaseCommands(program: Command): void {
   addKeysCommand(lease);
 }
 
-const formatTtl = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
+export const formatTtl = (timeMs: number): string => `${Math.ceil(timeMs / 1_000)}s`;
 
 function addListCommand(lease: Command): void {
   addClientFlags(lease.command('list'))

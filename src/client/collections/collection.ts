@@ -10,17 +10,20 @@ import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
 import type { Kvorum } from '../api.js';
 import type {
+  CallOptions,
   CountOptions,
   DeleteOptions,
   DeleteResult,
+  KeyTtl,
   LiveOptions,
   PutOptions,
   PutResult,
   RangeOptions,
   RangeSelection,
   ReadOptions,
+  SetTtlOptions,
+  UpdateOptions,
   WatchOptions,
-  WriteOptions,
 } from '../options.js';
 import { parseRangeStep } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
@@ -80,7 +83,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   async update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
-    options?: WriteOptions,
+    options?: UpdateOptions,
   ): Promise<CollectionEntry<Value> | undefined> {
     const key = this.#idToKey(id);
     check.checkUpdateFunction(fn);
@@ -95,6 +98,16 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       options,
     );
     return stored === undefined ? undefined : this.entryOf(stored);
+  }
+
+  async getTtl(id: string, options?: CallOptions): Promise<KeyTtl | undefined> {
+    const keyText = this.#idToKey(id);
+    const ttl = await this.#client.getTtl(keyText, options);
+    return ttl === undefined || isLockKey({ keyText, leaseId: ttl.leaseId }) ? undefined : ttl;
+  }
+
+  async setTtl(id: string, ttlMs: number | null, options?: SetTtlOptions): Promise<PutResult | undefined> {
+    return this.#client.setTtl(this.#idToKey(id), ttlMs, options);
   }
 
   async delete(
@@ -161,7 +174,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         rejectLockKey(key, options?.lease);
         scope.put(key, this.#format.encode('put', key, value), options);
       },
-      delete: (id) => scope.delete(this.#idToKey(id)),
+      delete: (id, ...rest) => scope.delete(this.#idToKey(id), ...rest),
     };
   }
 

@@ -4,19 +4,22 @@
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type {
+  CallOptions,
   CountOptions,
   DeleteOptions,
   DeleteResult,
+  KeyTtl,
   LiveOptions,
   PutOptions,
   PutResult,
   RangeOptions,
   RangeSelection,
   ReadOptions,
+  SetTtlOptions,
+  UpdateOptions,
   WatchOptions,
-  WriteOptions,
 } from '../options.js';
-import type { LeasedStep, RangeStep, TransactionScope } from '../transactions/types.js';
+import type { PutExpiry, RangeStep, TransactionScope } from '../transactions/types.js';
 import type { LiveChanges, LiveView, Watch, WatchBatch } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
 
@@ -79,8 +82,26 @@ export interface Collection<Value, Input = Value> {
   update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
-    options?: WriteOptions,
+    options?: UpdateOptions,
   ): Promise<CollectionEntry<Value> | undefined>;
+  /**
+   * Reads how long an entry has left, or `undefined` if it does not exist.
+   *
+   * @example
+   * ```ts
+   * console.log((await users.getTtl('guest'))?.remainingMs);
+   * ```
+   */
+  getTtl(id: string, options?: CallOptions): Promise<KeyTtl | undefined>;
+  /**
+   * Sets an entry's TTL, or removes it with `null`, and keeps the value. Returns `undefined` if the entry does not exist.
+   *
+   * @example
+   * ```ts
+   * await users.setTtl('guest', 3_600_000);
+   * ```
+   */
+  setTtl(id: string, ttlMs: number | null, options?: SetTtlOptions): Promise<PutResult | undefined>;
   /**
    * Deletes one entry or a range of ids. `{ start: '' }` deletes the whole collection.
    *
@@ -168,7 +189,7 @@ export interface CollectionRange<Value> extends AsyncIterable<CollectionEntry<Va
 export interface CollectionScope<Value, Input = Value> {
   get(id: string): Promise<CollectionEntry<Value> | undefined>;
   range(selection?: WithIds<RangeStep['range']>): Promise<CollectionEntry<Value>[]>;
-  put(id: string, value: Input, options?: LeasedStep): void;
+  put(id: string, value: Input, options?: PutExpiry): void;
   delete(id: string): void;
 }
 

@@ -103,7 +103,7 @@ export class Leases {
       const sentAt = this.#engine.readClocks();
       const remainingMs = timeLeftMs(untilMs, sentAt.nowMs);
       const open = (id: LeaseId): OpenLease => this.#openGrantedLease({ id, ttlMs, sentAt });
-      const lease = await this.#tryToGrant(ttlMs, { ...rest, timeoutMs: remainingMs }, open);
+      const lease = await this.#tryToGrant({ ttlMs }, { ...rest, timeoutMs: remainingMs }, open);
       // If the response took so long that the lease has already expired, grant another.
       if (lease?.isAlive === true) return lease;
     }
@@ -121,9 +121,13 @@ export class Leases {
   }
 
   /** Grants a lease that this client does not renew. */
-  async grantWithoutRenewal(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
+  async grantWithoutRenewal(ttlMs: number, options: WriteOptions, holdsTtlKeys = false): Promise<LeaseId> {
     for (;;) {
-      const id = await this.#tryToGrant(ttlMs, options, (granted) => granted);
+      const id = await this.#tryToGrant(
+        holdsTtlKeys ? { ttlMs, holdsTtlKeys } : { ttlMs },
+        options,
+        (granted) => granted,
+      );
       if (id !== undefined) return id;
     }
   }
@@ -220,10 +224,14 @@ export class Leases {
    * Grants a lease with a random id, or returns `undefined` if that id is taken. `accept` is called while the
    * grant is still tracked as in flight, so that a concurrent `close` cannot miss the lease.
    */
-  async #tryToGrant<T>(ttlMs: number, options: WriteOptions, accept: (id: LeaseId) => T): Promise<T | undefined> {
+  async #tryToGrant<T>(
+    grant: Pick<GrantLeaseOperation, 'ttlMs' | 'holdsTtlKeys'>,
+    options: WriteOptions,
+    accept: (id: LeaseId) => T,
+  ): Promise<T | undefined> {
     if (this.#closedError !== undefined) throw this.#closedError;
     const id = this.#engine.randomId();
-    const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ttlMs }, options);
+    const granting = this.#calls.write({ kind: 'grantLease', leaseId: id, ...grant }, options);
     const lease = { id, mayExist: granting.then(() => true, mayHaveBeenGranted) };
     return this.#trackInFlight(lease, async () => {
       try {

@@ -31,7 +31,14 @@ import {
   toTransactionOperation,
 } from './operations.js';
 import { parseExpiry } from './ttl-steps.js';
-import type { CompareOptions, LeasedStep, RangeStep, TransactionFunction, TransactionScope } from './types.js';
+import type {
+  CompareOptions,
+  LeasedStep,
+  PutExpiry,
+  RangeStep,
+  TransactionFunction,
+  TransactionScope,
+} from './types.js';
 import { valueAfterWrite, WriteBuffer } from './write-buffer.js';
 
 /** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
@@ -234,15 +241,18 @@ export class TransactionAttempt implements TransactionScope {
     return entries.slice(0, limit);
   }
 
-  put(key: BytesLike, value: BytesLike, options: LeasedStep = check.noOptions): void {
+  put(key: BytesLike, value: BytesLike, options: PutExpiry = check.noOptions): void {
     this.recordScopeUse();
     const keyBytes = check.checkKey(key);
     const expiry = parseExpiry(check.checkOptions(options, 'scopePut'));
-    this.buffer.set(keyBytes, { kind: 'put', value: check.checkValue(value), expiry });
+    this.buffer.put(keyBytes, check.checkValue(value), expiry);
   }
 
-  delete(key: BytesLike): void {
+  delete(key: BytesLike, unsupported?: LeasedStep): void {
     this.recordScopeUse();
+    if (unsupported?.ttlMs !== undefined) {
+      throw check.invalidArgumentError('ttlMs is not an option of delete; to delete a key later, use setTtl');
+    }
     this.buffer.set(check.checkKey(key), { kind: 'delete' });
   }
 
@@ -252,13 +262,14 @@ export class TransactionAttempt implements TransactionScope {
     this.buffer.putStamped({
       kind: 'putStamped',
       ...step,
-      ...parseExpiry(check.checkOptions(options, 'scopePut')),
+      ...parseExpiry(check.checkOptions(options, 'scopePutStamped')),
     });
   }
 
-  increment(key: BytesLike, by: number | bigint = 1): void {
+  increment(key: BytesLike, by: number | bigint = 1, options: Pick<LeasedStep, 'ttlMs'> = check.noOptions): void {
     this.recordScopeUse();
-    this.buffer.increment(check.checkKey(key), BigInt(toByteString(encodeInteger(by, 'by'))));
+    const expiry = parseExpiry(check.checkOptions(options, 'scopeIncrement'));
+    this.buffer.increment(check.checkKey(key), BigInt(toByteString(encodeInteger(by, 'by'))), expiry);
   }
 
   expect(compare: CompareOptions): void {

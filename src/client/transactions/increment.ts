@@ -15,7 +15,7 @@ export function buildIncrement(
   const success = [{ increment: key, by, previous }];
   const plain = toTransactionOperation({ success }, 'the increment');
   if (ttlMs === undefined) return plain;
-  // An increment keeps the key's lease but cannot attach one, so a put creates the counter.
+  // A put creates the counter, because an increment step can attach a lease only from format level 11 on.
   const failure = [{ put: key, value: encodeInteger(by, 'by'), ttlMs: check.checkTtl(ttlMs) }, { get: key }];
   return toTransactionOperation({ compare: [{ key, exists: true }], success, failure }, 'the increment');
 }

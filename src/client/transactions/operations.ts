@@ -75,6 +75,7 @@ const stepFieldNames = fieldNames<AnyStep>({
   by: true,
   lease: true,
   ttlMs: true,
+  keepLease: true,
   min: true,
   max: true,
   append: true,
@@ -88,9 +89,9 @@ export type StepKind = Exclude<StepName, 'deleteRange' | 'readable'>;
 
 /** For each step kind, the other fields that it allows. */
 const fieldsByStepKind = {
-  put: ['value', 'previous', 'lease', 'ttlMs'],
+  put: ['value', 'previous', 'lease', 'ttlMs', 'keepLease'],
   delete: ['previous'],
-  increment: ['by', 'previous'],
+  increment: ['by', 'previous', 'ttlMs'],
   min: ['value', 'previous'],
   max: ['value', 'previous'],
   append: ['value', 'previous'],
@@ -234,7 +235,7 @@ function parseStep(given: unknown, name: string, depth: number): Operation[] {
   if (kind === undefined || kinds.length > 1) {
     throw check.invalidArgumentError(`${name} must have one of ${stepKindNames.join(', ')}`);
   }
-  for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs'] as const) {
+  for (const field of ['value', 'previous', 'by', 'lease', 'ttlMs', 'keepLease'] as const) {
     const isAllowed = (fieldsByStepKind[kind] as readonly string[]).includes(field);
     if (step[field] !== undefined && !isAllowed)
       throw check.invalidArgumentError(`${name} has a ${field}, which a ${kind} step does not accept`);
@@ -265,6 +266,7 @@ function stepToOperation(step: AnyStep, kind: StepKind, name: string, depth: num
         key: keyOf(),
         how: kind,
         operand: encodeInteger(step.by === undefined ? 1 : step.by, `by in ${name}`),
+        ...parseExpiry(step, name),
       };
     case 'min':
     case 'max':

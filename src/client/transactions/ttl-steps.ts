@@ -5,15 +5,21 @@ import type { KvorumError } from '../../base/errors.js';
 import type { Guard, LeaseId, TransactionOperation, TransactionStep } from '../../kv/commands.js';
 import * as check from '../arguments.js';
 import { findTransactionLimitError } from '../engine/transaction-limits.js';
-import type { LeasedStep } from './types.js';
+import type { PutExpiry } from './types.js';
 
 /** The lease or TTL of a key. */
-export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number };
+export type Expiry = { readonly leaseId: LeaseId } | { readonly ttlMs: number } | { readonly keepLease: true };
 
-/** Validates the `lease` and `ttlMs` of a step. `step` is the step's path, for error messages. */
-export function parseExpiry({ lease, ttlMs }: LeasedStep, step?: string): Expiry | undefined {
-  if (lease === undefined && ttlMs === undefined) return undefined;
+/** Validates the `lease`, `ttlMs` and `keepLease` of a write. `step` is a step's path, for error messages. */
+export function parseExpiry({ lease, ttlMs, keepLease }: PutExpiry, step?: string): Expiry | undefined {
+  const isSet = lease !== undefined || ttlMs !== undefined;
+  if (!isSet && keepLease === undefined) return undefined;
   const where = step === undefined ? '' : ` in ${step}`;
+  if (check.checkBooleanOption(keepLease, `keepLease${where}`)) {
+    if (!isSet) return { keepLease: true };
+    throw check.invalidArgumentError(`keepLease${where} cannot be combined with lease or ttlMs; give one of them`);
+  }
+  if (!isSet) return undefined;
   const leaseId = check.checkLeaseId(lease, `lease${where}`);
   if (leaseId === undefined) return { ttlMs: check.checkTtl(ttlMs, `ttlMs${where}`) };
   if (ttlMs === undefined) return { leaseId };
@@ -51,7 +57,7 @@ export function findLimitErrorWithLeases(
   return findTransactionLimitError(leased, guard);
 }
 
-type TtlStep = Extract<TransactionStep, { kind: 'put' | 'putStamped' }> & { readonly ttlMs: number };
+type TtlStep = Extract<TransactionStep, { kind: 'put' | 'putStamped' | 'mutate' }> & { readonly ttlMs: number };
 
 function hasTtl(step: TransactionStep): step is TtlStep {
   return 'ttlMs' in step;

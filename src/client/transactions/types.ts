@@ -40,8 +40,14 @@ export interface LeasedStep {
   readonly ttlMs?: number | undefined;
 }
 
+/** When the key of a put expires. Give at most one field; without any, the key becomes permanent. */
+export interface PutExpiry extends LeasedStep {
+  /** Keep the key's TTL or lease. The transaction fails with INVALID_ARGUMENT if the key does not exist. */
+  readonly keepLease?: boolean | undefined;
+}
+
 /** Writes `value` to the key `put`. */
-export interface PutStep extends LeasedStep {
+export interface PutStep extends PutExpiry {
   readonly put: BytesLike;
   readonly value: BytesLike;
   /** Also return the entry before the write. Default false. */
@@ -61,6 +67,8 @@ export interface IncrementStep {
   readonly increment: BytesLike;
   /** An integer, negative to subtract. Default 1. */
   readonly by?: number | bigint | undefined;
+  /** The TTL of the counter if this step creates it. An existing counter keeps its own. Needs format level 11. */
+  readonly ttlMs?: number | undefined;
   /** Also return the entry before the write. Default false. */
   readonly previous?: boolean | undefined;
 }
@@ -210,7 +218,7 @@ export interface TransactionScope {
   /** Reads a range of up to 10,000 keys, including the transaction's own writes. */
   range(selection?: RangeStep['range']): Promise<Entry[]>;
   /** Buffers a put. All buffered writes are committed atomically after the function returns. */
-  put(key: BytesLike, value: BytesLike, options?: LeasedStep): void;
+  put(key: BytesLike, value: BytesLike, options?: PutExpiry): void;
   /** Buffers a delete. */
   delete(key: BytesLike): void;
   /**
@@ -223,7 +231,7 @@ export interface TransactionScope {
    * Buffers an addition of the integer `by` (default 1) to a counter. It does not read the key, so concurrent
    * increments do not conflict. The commit fails with INVALID_ARGUMENT if the value is not an integer.
    */
-  increment(key: BytesLike, by?: number | bigint): void;
+  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs'>): void;
   /**
    * Makes the commit depend on a compare, without a read. The compare is evaluated at the commit and does not
    * see this transaction's writes. If it does not hold, `transact` changes nothing, does not run the function

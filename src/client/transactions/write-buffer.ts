@@ -10,7 +10,7 @@ import type { Expiry } from './ttl-steps.js';
 export type BufferedWrite =
   | { readonly kind: 'put'; readonly value: Uint8Array; readonly expiry: Expiry | undefined }
   | { readonly kind: 'delete' }
-  | { readonly kind: 'increment'; readonly by: bigint };
+  | { readonly kind: 'increment'; readonly by: bigint; readonly expiry: Expiry | undefined };
 
 type StampedPut = Extract<TransactionStep, { kind: 'putStamped' }>;
 
@@ -36,14 +36,23 @@ export class WriteBuffer {
     this.writes.set(key, write);
   }
 
-  /** Merges the increment with an earlier write of the key. */
-  increment(key: ByteString, by: bigint): void {
-    const before = this.writes.get(key) ?? { kind: 'increment', by: 0n };
+  /** With `keepLease`, the put keeps the expiry of an earlier put of the key. */
+  put(key: ByteString, value: Uint8Array, expiry: Expiry | undefined): void {
+    const before = expiry !== undefined && 'keepLease' in expiry ? this.writes.get(key) : undefined;
+    if (before?.kind === 'delete') {
+      throw check.invalidArgumentError(`cannot keep the lease of ${formatKey(key)}: this transaction has deleted it`);
+    }
+    this.set(key, { kind: 'put', value, expiry: before?.kind === 'put' ? before.expiry : expiry });
+  }
+
+  /** Merges the increment with an earlier write of the key. `expiryIfNew` applies only if it creates the key. */
+  increment(key: ByteString, by: bigint, expiryIfNew: Expiry | undefined): void {
+    const before = this.writes.get(key) ?? { kind: 'increment', by: 0n, expiry: expiryIfNew };
     if (before.kind === 'increment') {
-      this.set(key, { kind: 'increment', by: checkIntegerRange(key, before.by + by) });
+      this.set(key, { kind: 'increment', by: checkIntegerRange(key, before.by + by), expiry: before.expiry });
       return;
     }
-    const { value, expiry } = before.kind === 'put' ? before : { value: undefined, expiry: undefined };
+    const { value, expiry } = before.kind === 'put' ? before : { value: undefined, expiry: expiryIfNew };
     this.set(key, { kind: 'put', value: applyIncrement(key, value, by), expiry });
   }
 
@@ -72,7 +81,7 @@ export class WriteBuffer {
     const steps = [...this.writes].map(([key, write]): TransactionStep => {
       if (write.kind === 'delete') return { kind: 'delete', key };
       if (write.kind === 'put') return { kind: 'put', key, value: write.value, ...write.expiry };
-      return { kind: 'mutate', key, how: 'increment', operand: toBytes(String(write.by)) };
+      return { kind: 'mutate', key, how: 'increment', operand: toBytes(String(write.by)), ...write.expiry };
     });
     return steps.concat(this.stampedPuts);
   }

@@ -54,13 +54,13 @@ export async function readTreeChildren(
   return { children: children.map((child) => ({ ...child, key: readBytesField(child, 'key') ?? '' })), more };
 }
 
-/** Writes the value only if the key is still as in `base`. The key keeps its lease. */
+/** Writes the value only if the key is still as in `base`. The key keeps its TTL or lease. */
 export function buildPutCall(key: ByteString, value: ByteString, base: Entry | null): ApiCall {
   const headers = base === null ? { 'If-None-Match': '*' } : { 'If-Match': `"${base.modRevision}"` };
   return {
     method: 'PUT',
     path: '/v1/kv',
-    query: { key, lease: base?.leaseId || undefined },
+    query: { key, keepLease: base?.leaseId ? true : undefined },
     headers,
     body: value,
   };

@@ -7,7 +7,7 @@ import { buildDeleteCall, parseEntry, buildPutCall, readEntry, type Entry } from
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { formatKey, type ByteString } from '../text/bytes.js';
-import { formatBytes, formatCount, formatTime } from '../text/format.js';
+import { formatBytes, formatCount, formatDuration, formatTime } from '../text/format.js';
 import { CurlButton, confirmAction } from '../ui/action.js';
 import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
@@ -15,6 +15,7 @@ import { draftByKey, startEdit, startNewKey } from './drafts.js';
 import { Editor, LeaseWarning } from './editor.js';
 
 const versionsPerPage = 20;
+const timeLeftPollMs = 2_000;
 
 export function KeyPane({ name }: { readonly name: ByteString }): VNode {
   const loaded = useLoad((stop) => readEntry(name, stop), [name], { dependsOnKey: (key) => key === name });
@@ -79,7 +80,7 @@ function CurrentValue({ name, entry }: { readonly name: ByteString; readonly ent
           'Modified at revision': formatCount(entry.modRevision),
           'Created at revision': formatCount(entry.createRevision),
           Version: formatCount(entry.version),
-          Lease: entry.leaseId || 'None',
+          Expires: entry.leaseId === 0 ? 'Never' : <TimeLeft entry={entry} />,
         }}
       />
       <ValueView value={entry.value} />
@@ -94,6 +95,13 @@ function CurrentValue({ name, entry }: { readonly name: ByteString; readonly ent
       </footer>
     </>
   );
+}
+
+/** The time is polled, because the renewal of a lease changes no key. */
+function TimeLeft({ entry: { key, modRevision } }: { readonly entry: Entry }): VNode {
+  const read = (stop: AbortSignal): Promise<{ remainingMs: number | null }> => getJson('/v1/ttl', { key }, stop);
+  const remainingMs = useLoad(read, [key, modRevision], { pollIntervalMs: timeLeftPollMs }).data?.remainingMs;
+  return <>{typeof remainingMs === 'number' ? `in ${formatDuration(remainingMs)}` : '…'}</>;
 }
 
 interface History {

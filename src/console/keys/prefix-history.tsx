@@ -189,7 +189,7 @@ function confirmRestore(differences: readonly Difference[], revision: number): v
       : {
           ...toBytesField('put', key),
           ...toBytesField('value', pastEntry.value),
-          lease: currentEntry?.leaseId || undefined,
+          keepLease: currentEntry?.leaseId ? true : undefined,
         },
   );
   const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;

@@ -148,6 +148,7 @@ const stepSchema: z.ZodType = openApiComponent(
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
       lease: allowFloatNotation(leaseIdSchema).optional(),
       ttlMs: allowFloatNotation(ttlMsSchema).optional(),
+      keepLease: z.boolean().optional().describe('For put: keeps the TTL or lease of the key, which must exist.'),
     })
     .transform((given, context) => normalizeMinMaxOperand(mergeBase64Fields(given, context))),
 );

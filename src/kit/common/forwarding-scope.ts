@@ -1,7 +1,15 @@
 // A transaction scope (the `tx` that a handler receives) that forwards every call to another scope. The
 // target is looked up at each call, so it can change.
 
-import type { CompareOptions, Entry, LeasedStep, RangeStep, TransactionScope } from '../../client/index.js';
+import type {
+  CompareOptions,
+  Entry,
+  IncrementStep,
+  LeasedStep,
+  PutExpiry,
+  RangeStep,
+  TransactionScope,
+} from '../../client/index.js';
 import { requireScopeControl, scopeControl, type BytesLike, type ScopeControl } from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
@@ -23,20 +31,20 @@ export class ForwardingScope implements TransactionScope {
     return this.#target().range(selection);
   }
 
-  put(key: BytesLike, value: BytesLike, options?: LeasedStep): void {
+  put(key: BytesLike, value: BytesLike, options?: PutExpiry): void {
     this.#target().put(key, value, options);
   }
 
-  delete(key: BytesLike): void {
-    this.#target().delete(key);
+  delete(...given: [key: BytesLike]): void {
+    this.#target().delete(...given);
   }
 
   putStamped(prefix: BytesLike, value: BytesLike, options?: LeasedStep): void {
     this.#target().putStamped(prefix, value, options);
   }
 
-  increment(key: BytesLike, by?: number | bigint): void {
-    this.#target().increment(key, by);
+  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs'>): void {
+    this.#target().increment(key, by, options);
   }
 
   expect(compare: CompareOptions): void {

@@ -2,6 +2,7 @@
 
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { KeyTtl } from '../../../src/client/index.js';
 import { iterations } from '../../iterations.js';
 import { followerOf } from '../backends.js';
 import { HttpCaller, isolate } from './caller.js';
@@ -80,6 +81,24 @@ describe('a key', () => {
     expect((await http.get('/kv/short')).headers['kvorum-lease']).toMatch(/^\d+$/);
     await http.cluster.advance(4_000);
     expect((await http.get('/kv/short')).status).toBe(404);
+  });
+
+  test('has a TTL that can be read, set, kept and removed through a follower', async () => {
+    const node = followerOf(http.cluster);
+    const timeLeft = async () => (JSON.parse((await http.get('/ttl?key=cart', { node })).text) as KeyTtl).remainingMs;
+    const set = (headers = {}) => http.send('PUT', '/ttl?key=cart&ttlMs=86400000', { node, headers });
+    expect([(await http.get('/ttl?key=cart')).status, (await set()).status]).toEqual([404, 404]);
+    const ifUnchanged = { 'if-match': (await http.put('/kv/cart', '1')).headers['etag'] };
+    expect([(await set(ifUnchanged)).status, (await set(ifUnchanged)).status]).toEqual([200, 412]);
+    const beforeMs = (await timeLeft()) ?? 0;
+    for (const headers of [{}, { 'idempotency-key': 'cart' }])
+      await http.put('/kv/cart?keepLease=true', '2', { headers });
+    expect((await http.post('/txn', '{"success":[{"put":"cart","value":"3","keepLease":true}]}')).status).toBe(200);
+    expect((await http.put('/kv/cart?keepLease=true&ttlMs=1000', '')).status).toBe(400);
+    await http.cluster.advance(5_000);
+    expect(await timeLeft()).toBeCloseTo(beforeMs - 5_000, -3);
+    await http.send('DELETE', '/ttl?key=cart', { node });
+    expect([await timeLeft(), (await http.get('/kv/cart')).text]).toEqual([null, '3']);
   });
 
   test('is decoded once, and + is a space only in the query', async () => {

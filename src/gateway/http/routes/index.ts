@@ -22,6 +22,7 @@ import { rightsRoutes } from './rights.js';
 import { tokenRoutes } from './tokens.js';
 import { transactionRoute } from './transactions.js';
 import { treeRoute } from './tree.js';
+import { ttlRoutes } from './ttl.js';
 import { watchRoute } from './watch.js';
 
 let cachedDocument: Json | undefined;
@@ -39,6 +40,7 @@ const openApiRoute = defineRoute({
 /** The router tries the paths in this order. */
 export const routes: readonly Route[] = [
   ...keyRoutes,
+  ...ttlRoutes,
   transactionRoute,
   ...rangeRoutes,
   treeRoute,

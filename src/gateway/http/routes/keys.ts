@@ -8,7 +8,7 @@ import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '
 import { parseCondition, entityTag, parseGuard, readHeader, parseIdempotencyKey, parseEntityTags } from '../headers.js';
 import { markIfReplayed, writeOnce } from '../idempotency.js';
 import * as parameter from '../parameters.js';
-import { invalidArgumentError, createProblem, problemReply } from '../problem.js';
+import { invalidArgumentError, createProblem, problemReply, type ProblemDetails } from '../problem.js';
 import { jsonReply, revisionHeader, type Reply } from '../reply.js';
 import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { writeResultSchema } from '../schemas.js';
@@ -21,10 +21,11 @@ const putParameters = {
   ttlMs: parameter.ttlMsSchema
     .optional()
     .describe('Deletes the key after at least this time. Cannot be combined with lease.'),
+  keepLease: parameter.flagSchema('Keeps the TTL or lease of the key, which must exist. Excludes lease and ttlMs.'),
   ...parameter.callParameters,
 };
 
-const conditionFailedResponse = { description: 'The condition does not hold. Nothing was changed.' };
+export const conditionFailedResponse = { description: 'The condition does not hold. Nothing was changed.' };
 
 function buildKeyRoutes(path: string, suffix: string, description: string): Route[] {
   return [
@@ -94,8 +95,7 @@ async function get(context: RouteContext<parameter.ParsedParameters<typeof getPa
   const query = { kind: 'get', key, consistency, revision: parameters.revision, minRevision } as const;
   const { record, revision } = await backend.query(query, callOptions);
   if (record === undefined) {
-    const notFound = createProblem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
-    return problemReply(notFound, { [revisionHeader]: String(revision) });
+    return problemReply(keyNotFoundProblem(key), { [revisionHeader]: String(revision) });
   }
   const { modRevision } = record;
   if (match !== undefined && match !== '*' && !match.includes(modRevision))
@@ -122,14 +122,17 @@ function valueHeaders(record: KeyRecord, revision: Revision): Record<string, str
 }
 
 function put(context: RouteContext<parameter.ParsedParameters<typeof putParameters>>): Promise<Reply> {
-  const { key, lease: leaseId, ttlMs } = context.parameters;
+  const { key, lease: leaseId, ttlMs, keepLease } = context.parameters;
   const { headers } = context.request;
   if (leaseId !== undefined && ttlMs !== undefined)
     throw invalidArgumentError('lease and ttlMs exclude each other; give one of them');
+  if (keepLease === true && (leaseId ?? ttlMs) !== undefined)
+    throw invalidArgumentError('keepLease cannot be combined with lease or ttlMs; give one of them');
   const condition = parseCondition(headers);
   let operation: PutOperation = { kind: 'put', key, value: context.bodyBytes };
   if (condition !== undefined) operation = { ...operation, condition };
   if (leaseId !== undefined) operation = { ...operation, leaseId };
+  if (keepLease === true) operation = { ...operation, keepLease };
   return write(context, operation, parseGuard(headers), ttlMs);
 }
 
@@ -190,12 +193,13 @@ async function writeIdempotently(
   const { kind, condition } = operation;
   const key = fromByteString(operation.key);
   const lease = kind === 'put' ? operation.leaseId : undefined;
+  const keepLease = kind === 'put' ? operation.keepLease : undefined;
   const result = await writeOnce(context, {
     idempotencyKey,
-    fingerprintParts: [kind, operation.key, condition?.revision, lease, ttlMs],
+    fingerprintParts: [kind, operation.key, condition?.revision, keepLease === true ? 'keep' : lease, ttlMs],
     transaction: {
       compare: condition === undefined ? [] : [{ key, modRevision: condition.revision }],
-      success: [kind === 'put' ? { put: key, value: operation.value, lease, ttlMs } : { delete: key }],
+      success: [kind === 'put' ? { put: key, value: operation.value, lease, ttlMs, keepLease } : { delete: key }],
     },
     guard,
     ...(kind === 'delete' ? { deletedKey: key } : {}),
@@ -207,7 +211,16 @@ async function writeIdempotently(
   return markIfReplayed(reply, result);
 }
 
-function writeResultReply({ kind }: Operation, revision: Revision, deleted: number, succeeded?: true): Reply {
+export function keyNotFoundProblem(key: ByteString): ProblemDetails {
+  return createProblem(404, 'NOT_FOUND', `the key "${formatKey(key)}" does not exist`);
+}
+
+export function writeResultReply(
+  { kind }: Pick<Operation, 'kind'>,
+  revision: Revision,
+  deleted: number,
+  succeeded?: true,
+): Reply {
   if (kind === 'delete') return jsonReply({ deleted, revision, succeeded }, revision);
   const reply = jsonReply({ revision, succeeded }, revision);
   reply.headers['etag'] = entityTag(revision);
@@ -215,7 +228,7 @@ function writeResultReply({ kind }: Operation, revision: Revision, deleted: numb
 }
 
 /** `modRevision` is that of the key, if it exists and is known. */
-function conflictReply(key: ByteString, revision: Revision, modRevision?: Revision): Reply {
+export function conflictReply(key: ByteString, revision: Revision, modRevision?: Revision): Reply {
   const found = modRevision === undefined ? '' : `, which is at revision ${modRevision}`;
   const message = `the condition does not hold for the key "${formatKey(key)}"${found}; read it again`;
   const headers = { [revisionHeader]: String(revision) };

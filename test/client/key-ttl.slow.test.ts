@@ -1,0 +1,142 @@
+// Reading, changing and keeping the TTL of a key, across users, limits and a restore.
+
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import type { Kvorum } from '../../src/client/index.js';
+import { testCluster } from '../../src/sim/index.js';
+import { accessWorld, codeOf, readWrite } from '../access/world.js';
+
+const minuteMs = 60_000;
+const ttlMs = 2 * minuteMs;
+
+/** The time left of each key in whole minutes; `null` for a permanent key. */
+async function minutesLeft(kv: Kvorum): Promise<Record<string, number | null>> {
+  const found: Record<string, number | null> = {};
+  for (const { keyText } of await kv.range().all()) {
+    const remainingMs = (await kv.getTtl(keyText))?.remainingMs ?? null;
+    found[keyText] = remainingMs === null ? null : Math.round(remainingMs / minuteMs);
+  }
+  return found;
+}
+
+test('another user reads, keeps, sets and removes a TTL, and the other keys of the lease are unchanged', async () => {
+  const world = await accessWorld({ nodes: 1 });
+  const { kv: web } = await world.user('web', readWrite('c/'));
+  const { kv } = await world.user('checkout', readWrite('c/'));
+  await web.batch(
+    ['update', 'put', 'transact', 'set', 'remove', 'other'].map((id) => ({ put: `c/${id}`, value: '1', ttlMs })),
+  );
+  await world.cluster.advance(minuteMs);
+  expect((await kv.getTtl('c/other'))?.remainingMs).toSatisfy((left: number) => left > 59_000 && left < 66_000);
+  expect(await kv.update('c/update', () => '2')).toEqual(await kv.get('c/update'));
+  await kv.put('c/put', '2', { keepLease: true });
+  await kv.transact((tx) => tx.put('c/transact', '2', { keepLease: true }));
+  await kv.setTtl('c/set', 5 * minuteMs);
+  await kv.setTtl('c/remove', null);
+  expect(await minutesLeft(world.admin)).toEqual({
+    'c/update': 1,
+    'c/put': 1,
+    'c/transact': 1,
+    'c/set': 5,
+    'c/remove': null,
+    'c/other': 1,
+  });
+  await world.cluster.advance(70_000);
+  expect((await kv.range({ prefix: 'c/' }).all()).map((entry) => entry.keyText + entry.text())).toEqual([
+    'c/remove1',
+    'c/set1',
+  ]);
+});
+
+test('setTtl is a conditional write that creates no key, also in a collection', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const carts = cluster.client().collection('carts/', z.number());
+  expect([await carts.setTtl('a', ttlMs), await carts.setTtl('a', null), await carts.getTtl('a')]).toEqual([
+    undefined,
+    undefined,
+    undefined,
+  ]);
+  expect(await codeOf(carts.setTtl('a', ttlMs, { ifRevision: 1 }))).toBe('CONFLICT');
+  const { revision } = await carts.put('a', 7);
+  expect(await carts.getTtl('a')).toEqual({ remainingMs: null, modRevision: revision, leaseId: 0 });
+  expect(await carts.setTtl('a', ttlMs, { ifRevision: revision })).toEqual({ revision: revision + 1 });
+  expect(await codeOf(carts.setTtl('a', null, { ifRevision: revision }))).toBe('CONFLICT');
+  expect(await codeOf(carts.setTtl('a', null, { guard: { key: 'none', token: 1 } }))).toBe('GUARD_FAILED');
+  expect(await codeOf(carts.setTtl('a', undefined as never))).toBe('INVALID_ARGUMENT');
+  expect([(await carts.get('a'))?.value, await minutesLeft(cluster.client())]).toEqual([7, { 'carts/a': 2 }]);
+});
+
+test('update sets a given TTL at every write, and an increment only when it creates its counter', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  await kv.batch(['old', 'deleted'].map((put) => ({ put, value: '1' })));
+  for (const options of [{ ttlMs }, { ttlMs: 5 * minuteMs }]) {
+    expect((await kv.update('update', () => '1', options))?.leaseId).toBe((await kv.get('update'))?.leaseId);
+    await kv.batch([
+      { increment: 'step', ...options },
+      { increment: 'old', ...options },
+    ]);
+    await kv.transact((tx) => {
+      tx.increment('scope', 1, options);
+      tx.increment('scope');
+      tx.delete('deleted');
+      tx.increment('deleted', 1, options);
+      tx.put('kept', '1', options);
+      tx.put('kept', '2', { keepLease: true });
+    });
+  }
+  expect(await minutesLeft(kv)).toEqual({ update: 5, step: 2, old: null, scope: 2, deleted: 5, kept: 5 });
+  expect((await kv.get('scope'))?.text()).toBe('4');
+});
+
+test('a call rejects a ttlMs that it cannot apply', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const given = { ttlMs } as never;
+  const calls = [
+    () => kv.delete('a', given),
+    () => kv.batch([{ put: 'a', value: '' }], given),
+    () => kv.batch([{ append: 'a', value: '', ttlMs }]),
+    () => kv.put('a', '', { ttlMs, keepLease: true }),
+    () => kv.queue('jobs').push('', given),
+    () => kv.transact((tx) => tx.put('a', ''), given),
+    () => kv.transact((tx) => tx.delete(...(['a', given] as unknown as [string]))),
+  ];
+  for (const call of calls) await expect(call()).rejects.toThrow('ttlMs');
+  expect(await kv.count()).toBe(0);
+});
+
+test('a user whose keys fill its limit of leases is warned, and still takes a lock', async () => {
+  const world = await accessWorld({ nodes: 1 });
+  const { kv } = await world.user('web', readWrite('s/'));
+  await world.admin.access.putUser({ name: 'web', roles: ['web'], limits: { leases: 5 } });
+  const outcomes: string[] = [];
+  for (let at = 0; at < 6; at++) {
+    const code = await codeOf(kv.put(`s/${at}`, '', { ttlMs: ttlMs * 2 ** at }));
+    const { trouble = '' } = (await world.admin.status()).nodes[0] ?? {};
+    outcomes.push(`${code} ${/(\d) of the 5 leases that the user web/.exec(trouble)?.[1] ?? '-'}`);
+  }
+  expect(outcomes).toEqual(['OK -', 'OK -', 'OK -', 'OK 4', 'OK 5', 'LEASE_LIMIT 5']);
+  expect(await kv.withLock('s/lock', () => 'held')).toBe('held');
+});
+
+test.each([0, minuteMs])(
+  'a key of two minutes survives a restore after %i ms, and expires on time',
+  async (delayMs) => {
+    await using cluster = await testCluster();
+    const kv = cluster.client();
+    const dueMs = cluster.now + ttlMs;
+    await kv.put('voucher', '50', { ttlMs });
+    await kv.put('registration', '', { lease: await kv.grantLease({ ttlMs: 10 * ttlMs }) });
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of await kv.backup()) chunks.push(chunk);
+    await cluster.advance(delayMs);
+    await cluster.restore(chunks);
+    const restored = cluster.client();
+    await restored.update('voucher', () => '40');
+    await cluster.advance(dueMs - cluster.now - 100);
+    expect(await minutesLeft(restored)).toEqual({ voucher: 0 });
+    await cluster.advance(10_000);
+    expect(await restored.count()).toBe(0);
+  },
+);
