@@ -100,7 +100,13 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   mirror: {
     code: ['base'],
     types: ['kv'],
-    files: ['src/client/index.ts', 'src/client/copied-value.ts', 'src/kv/revision-gaps.ts'],
+    files: [
+      'src/client/index.ts',
+      'src/client/copied-value.ts',
+      'src/client/leases/lease-times.ts',
+      storeLimits,
+      'src/kv/revision-gaps.ts',
+    ],
     modules: ['node:crypto', 'node:timers'],
   },
   local: { code: ['base'], modules: ['node:*'] },

@@ -3,13 +3,13 @@
 // slow. A step never contains only part of a revision.
 
 import { allowLargeValue } from '../client/copied-value.js';
-import type { WatchBatch, WriteStep } from '../client/index.js';
-import { isMirrored } from './copy.js';
+import type { Entry, WatchBatch, WriteStep } from '../client/index.js';
+import { recordKey } from './record.js';
 
 export interface BacklogBatch {
   /** The source revision that the target matches after these writes. */
   readonly revision: number;
-  /** The writes of that revision and of the earlier ones merged with it. */
+  /** The writes of that revision and of the earlier ones merged with it. A put's `lease` is that of the source. */
   readonly writes: readonly WriteStep[];
   /** When the oldest of these changes arrived. */
   readonly arrivedMs: number;
@@ -34,7 +34,15 @@ const backlogBytesMax = 4 * batchBytesMax;
 const overheadBytes = 100;
 
 function payloadBytes(step: WriteStep): number {
-  return Object.values(step).reduce<number>((sum, field) => sum + (field as Uint8Array).length, 0);
+  return Object.values(step).reduce<number>(
+    (sum, field) => sum + (typeof field === 'number' ? 0 : (field as Uint8Array).length),
+    0,
+  );
+}
+
+function toPutStep({ key, value, leaseId }: Entry): WriteStep {
+  const put = { put: key, value: allowLargeValue(value) };
+  return leaseId === 0 ? put : { ...put, lease: leaseId };
 }
 
 /** Estimates the memory that the writes hold. */
@@ -93,10 +101,9 @@ export class Backlog {
       this.revisions.push(last);
     }
     for (const { key, keyText, entry } of events) {
-      // Leased keys are not mirrored, so a put with a lease becomes a delete.
-      const isPut = entry !== undefined && isMirrored(entry);
-      if (!isPut && !isMirrored({ keyText, leaseId: 0 })) continue;
-      const step = isPut ? { put: key, value: allowLargeValue(entry.value) } : { delete: key };
+      if (keyText === recordKey) continue;
+      const isPut = entry !== undefined;
+      const step = isPut ? toPutStep(entry) : { delete: key };
       last.writes.push({ name: Buffer.from(key).toString('latin1'), step });
       const bytes = overheadBytes + key.length + (isPut ? entry.value.length : 0);
       last.bytes += bytes;

@@ -3,11 +3,10 @@
 // memory is bounded and the copy can resume after any key.
 
 import { allowLargeValue } from '../client/copied-value.js';
-import type { Entry, WriteStep } from '../client/index.js';
-import { recordKey } from './record.js';
+import type { MirroredEntry, MirrorWrite } from './mirrored-keys.js';
 
 export interface CopyBatch {
-  readonly writes: readonly WriteStep[];
+  readonly writes: readonly MirrorWrite[];
   /** After these writes, the target matches the source up to this key. */
   readonly lastKey: Uint8Array;
 }
@@ -20,19 +19,21 @@ const batchScannedKeysMax = 10_000;
 
 /** Yields the steps that make the target match the source. `source` and `target` must be in key order. */
 export async function* copyBatches(
-  source: AsyncIterable<Entry> | Iterable<Entry>,
-  target: AsyncIterable<Entry>,
+  source: AsyncGenerator<MirroredEntry, void>,
+  target: AsyncGenerator<MirroredEntry, void>,
 ): AsyncGenerator<CopyBatch, void> {
-  let writes: WriteStep[] = [];
+  let writes: MirrorWrite[] = [];
   let bytes = 0;
   let keys = 0;
   let last: Uint8Array | undefined;
-  for await (const [key, wanted, found] of mergeByKey(mirroredEntries(source), mirroredEntries(target))) {
+  for await (const [key, wanted, found] of mergeByKey(source, target)) {
     if (wanted === undefined) {
       writes.push({ delete: key });
-    } else if (found === undefined || Buffer.compare(wanted.value, found.value) !== 0) {
-      writes.push({ put: key, value: allowLargeValue(wanted.value) });
-      bytes += wanted.value.length;
+    } else if (found === undefined || !isUpToDate(found, wanted)) {
+      const { entry, expiresAtMs } = wanted;
+      const put = { put: key, value: allowLargeValue(entry.value) };
+      writes.push(expiresAtMs === undefined ? put : { ...put, expiresAtMs });
+      bytes += entry.value.length;
     }
     bytes += key.length;
     keys++;
@@ -44,28 +45,22 @@ export async function* copyBatches(
   if (last !== undefined) yield { writes, lastKey: last };
 }
 
-/**
- * Whether a key is mirrored. A leased key is not: it belongs to a client of the source, and would never
- * expire in the target.
- */
-export function isMirrored({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId'>): boolean {
-  return leaseId === 0 && keyText !== recordKey;
+/** A key with a TTL is always written, because the deadlines of two clusters are never exactly equal. */
+function isUpToDate(found: MirroredEntry, wanted: MirroredEntry): boolean {
+  const arePermanent = found.expiresAtMs === undefined && wanted.expiresAtMs === undefined;
+  return arePermanent && Buffer.compare(wanted.entry.value, found.entry.value) === 0;
 }
 
-async function* mirroredEntries(entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<Entry, void> {
-  for await (const entry of entries) if (isMirrored(entry)) yield entry;
-}
-
-type EntryPair = readonly [key: Uint8Array, left: Entry | undefined, right: Entry | undefined];
+type EntryPair = readonly [key: Uint8Array, left: MirroredEntry | undefined, right: MirroredEntry | undefined];
 
 /** Merges two sorted streams, yielding each key with its entry on either side. */
 async function* mergeByKey(
-  left: AsyncGenerator<Entry, void>,
-  right: AsyncGenerator<Entry, void>,
+  left: AsyncGenerator<MirroredEntry, void>,
+  right: AsyncGenerator<MirroredEntry, void>,
 ): AsyncGenerator<EntryPair> {
   let [a, b] = [await nextEntry(left), await nextEntry(right)];
   while (a !== undefined || b !== undefined) {
-    const [keyA, keyB] = [a?.key, b?.key];
+    const [keyA, keyB] = [a?.entry.key, b?.entry.key];
     const order = keyA === undefined ? 1 : keyB === undefined ? -1 : Buffer.compare(keyA, keyB);
     yield [(order <= 0 ? keyA : keyB) as Uint8Array, order <= 0 ? a : undefined, order >= 0 ? b : undefined];
     if (order <= 0) a = await nextEntry(left);
@@ -73,7 +68,7 @@ async function* mergeByKey(
   }
 }
 
-async function nextEntry(entries: AsyncGenerator<Entry, void>): Promise<Entry | undefined> {
+async function nextEntry(entries: AsyncGenerator<MirroredEntry, void>): Promise<MirroredEntry | undefined> {
   const { value } = await entries.next();
   return value ?? undefined;
 }

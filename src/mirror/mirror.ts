@@ -6,7 +6,8 @@ import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from 
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
 import { checkShortRevision } from '../kv/revision-gaps.js';
-import { copyBatches, isMirrored } from './copy.js';
+import { copyBatches } from './copy.js';
+import { MirroredKeys } from './mirrored-keys.js';
 import { SourceFollower } from './follow.js';
 import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
 import { scanWithRetries, OutageRetrier, type MirrorEnv } from './outages.js';
@@ -21,6 +22,7 @@ import {
 } from './record.js';
 import { openSourceScan } from './source-scan.js';
 import { expectNoSourceWrites } from './source-writes.js';
+import { StepSequencer } from './step-sequencer.js';
 import { MirrorTarget, pendingStepsMax, type MirrorStep } from './target.js';
 
 export interface MirrorOptions {
@@ -56,6 +58,8 @@ export interface MirrorProgress {
   readonly lagMs: number;
   /** Keys written since this process started. */
   readonly written: number;
+  /** Writes of keys with a TTL that this process has left out, because the target is below format level 11. */
+  readonly skipped: number;
   readonly trouble: string | undefined;
 }
 
@@ -69,6 +73,7 @@ export class Mirror {
   private readonly options: MirrorOptions;
   private readonly retrier: OutageRetrier;
   private readonly target: MirrorTarget;
+  private readonly keys: MirroredKeys;
   /** The record as stored in the target. `undefined` until the resume position is known. */
   private record: MirrorRecord | undefined;
   /** The record of the newest step, which may still be in flight. */
@@ -80,6 +85,7 @@ export class Mirror {
     this.options = options;
     this.retrier = new OutageRetrier(options.env);
     this.target = new MirrorTarget(options.target, this.retrier, options.env, options.signal);
+    this.keys = new MirroredKeys({ ...options, retrier: this.retrier });
   }
 
   /** `undefined` until the mirror has started. */
@@ -96,6 +102,7 @@ export class Mirror {
       state,
       lagMs: Math.round(follower?.takePeakLagMs() ?? 0),
       written: keysWritten,
+      skipped: this.keys.skippedCount,
       trouble: this.retrier.outageMessage,
     };
   }
@@ -201,12 +208,8 @@ export class Mirror {
 
   private async checkTargetEmpty(): Promise<void> {
     const { target, range, signal } = this.options;
-    for await (const entry of scanWithRetries(this.retrier, 'target', target, {
-      ...range,
-      keysOnly: true,
-      signal,
-    })) {
-      if (!isMirrored(entry)) continue;
+    const keys = scanWithRetries(this.retrier, 'target', target, { ...range, keysOnly: true, signal });
+    for await (const { entry } of this.keys.scan('target', keys)) {
       throw new KvorumError(
         'CONFLICT',
         `the target is not empty (it contains ${escapeKey(entry.key)}): do not mirror into a cluster that clients write to; ${overwriteAdvice}`,
@@ -223,8 +226,8 @@ export class Mirror {
     const { recordModRevision: recordRevision, lastReadRevision: revision } = this.target;
     if (revision === recordRevision) return;
     const keys = scanWithRetries(this.retrier, 'target', target, { ...range, revision, keysOnly: true, signal });
-    for await (const entry of keys) {
-      if (entry.modRevision <= recordRevision || !isMirrored(entry)) continue;
+    for await (const { entry } of this.keys.scan('target', keys)) {
+      if (entry.modRevision <= recordRevision) continue;
       throw new KvorumError(
         'CONFLICT',
         `a client has written ${escapeKey(entry.key)} in the target since the mirror stopped; if clients now use the target, end the mirroring with --switch-over --source-lost; ${overwriteAdvice}`,
@@ -251,7 +254,8 @@ export class Mirror {
     const found = scanWithRetries(this.retrier, 'target', target, { ...range, after: begun.through, signal });
     const commits: Promise<void>[] = [];
     try {
-      for await (const { writes, lastKey } of copyBatches(wanted.entries, found)) {
+      const batches = copyBatches(this.keys.scan('source', wanted.entries), this.keys.scan('target', found));
+      for await (const { writes, lastKey } of batches) {
         const commit = this.commit(writes, { ...copying, through: lastKey });
         // A failure is thrown below, when this commit is the oldest.
         commit.catch(() => undefined);
@@ -271,7 +275,9 @@ export class Mirror {
     const { source, range, env, signal } = this.options;
     const record = this.record as MirrorRecord;
     if (untilRevision !== undefined && record.revision >= untilRevision) return;
-    const write = (step: BacklogBatch): Promise<void> => this.writeBatch(step);
+    const sequencer = new StepSequencer();
+    const write = (step: BacklogBatch): Promise<void> =>
+      sequencer.add(this.keys.resolveLeases(step.writes), (writes) => this.writeBatch({ ...step, writes }));
     this.follower = new SourceFollower({
       source,
       range,
@@ -280,7 +286,7 @@ export class Mirror {
       env,
       signal,
       write,
-      hasCapacity: () => this.target.hasCapacity,
+      hasCapacity: () => this.target.hasCapacityAfter(sequencer.waitingCount),
     });
     await this.follower.run();
   }

@@ -12,7 +12,7 @@ export interface MirrorEnv {
 }
 
 /** One of the two clusters. */
-type MirrorSide = 'source' | 'target';
+export type MirrorSide = 'source' | 'target';
 
 /** Delay before a retry. */
 const retryDelayMs = 500;

@@ -5,20 +5,15 @@
 // Several steps may be in flight, so that a distant target does not cost a round trip for each. A step that is sent
 // early requires the record of the step before it, so steps are applied in order or not at all.
 
-import {
-  KvorumError,
-  type CompareOptions,
-  type Kvorum,
-  type TransactionResult,
-  type WriteStep,
-} from '../client/index.js';
+import { KvorumError, type CompareOptions, type Kvorum, type TransactionResult } from '../client/index.js';
 import { estimateBytes } from './backlog.js';
+import { toWriteStep, type MirrorWrite } from './mirrored-keys.js';
 import type { MirrorEnv, OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
 
 export interface MirrorStep {
-  readonly writes: readonly WriteStep[];
+  readonly writes: readonly MirrorWrite[];
   /** Differs from the record of every other step. */
   readonly record: MirrorRecord;
 }
@@ -70,8 +65,13 @@ export class MirrorTarget {
 
   /** Whether another step may be written before the earlier ones have ended. */
   get hasCapacity(): boolean {
+    return this.hasCapacityAfter(0);
+  }
+
+  /** Like `hasCapacity`, if this many other steps are about to be written. */
+  hasCapacityAfter(stepCount: number): boolean {
     const pendingBytes = this.pendingSteps.reduce((sum, { bytes }) => sum + bytes, 0);
-    return this.pendingSteps.length < this.pendingStepsLimit && pendingBytes < pendingBytesMax;
+    return this.pendingSteps.length + stepCount < this.pendingStepsLimit && pendingBytes < pendingBytesMax;
   }
 
   /**
@@ -164,11 +164,14 @@ export class MirrorTarget {
   }
 
   private commit(
-    success: readonly WriteStep[],
+    writes: readonly MirrorWrite[],
     condition: CompareOptions = { key: recordKey, modRevision: this.recordModRevision },
   ): Promise<TransactionResult> {
-    const transaction = { compare: [condition], success };
-    return this.retrier.retry('target', () => this.client.txn(transaction, { signal: this.signal }));
+    return this.retrier.retry('target', () => {
+      const nowMs = this.env.nowMs();
+      const success = writes.map((write) => toWriteStep(write, nowMs));
+      return this.client.txn({ compare: [condition], success }, { signal: this.signal });
+    });
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {
@@ -176,7 +179,7 @@ export class MirrorTarget {
   }
 }
 
-function withRecord({ writes, record }: MirrorStep): WriteStep[] {
+function withRecord({ writes, record }: MirrorStep): MirrorWrite[] {
   return [...writes, { put: recordKey, value: encodeRecord(record) }];
 }
 

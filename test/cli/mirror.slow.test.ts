@@ -414,7 +414,9 @@ test('a switch-over copies the remaining changes and ends the mirror permanently
 const writers: Record<string, (source: Kvorum) => Promise<unknown>> = {
   'puts a key': (source) => source.put('k/new', '1'),
   'deletes a key': (source) => source.delete('k/old'),
-  'attaches a key to a lease': (source) => source.put('k/old', '2', { ttlMs: 600_000 }),
+  'attaches a key to a lease': async (source) =>
+    source.put('k/old', '2', { lease: await source.grantLease({ ttlMs: 600_000 }) }),
+  'puts a key with a TTL': (source) => source.put('k/new', '1', { ttlMs: 600_000 }),
   'puts a key and deletes it again': (source) => Promise.all([source.put('k/job', '1'), source.delete('k/job')]),
 };
 
@@ -442,7 +444,7 @@ test('locks and keys outside the range do not prevent a switch-over', async () =
   const ended = pair.mirror({ switchOver: true, range: { prefix: 'k/' } }).ended.finally(() => (isOver = true));
   while (!isOver) {
     await source.put('other', '1');
-    await source.put('k/leased', '1', { ttlMs: 60_000 });
+    await source.put('k/leased', '1', { lease: await source.grantLease({ ttlMs: 60_000 }) });
     await source.delete('k/leased');
     await envOf(pair.from).sleep(100);
   }

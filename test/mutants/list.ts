@@ -68,6 +68,7 @@ import { taskWaitMutants } from './task-waits.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
 import { transferWindowMutants } from './transfer-windows.js';
+import { ttlKeyMutants } from './ttl-keys.js';
 import { watchMutants } from './watches.js';
 
 export const mutants: readonly Mutant[] = [
@@ -97,6 +98,7 @@ export const mutants: readonly Mutant[] = [
   ...bufferPoolMutants,
   ...snapshotMutants,
   ...transferWindowMutants,
+  ...ttlKeyMutants,
   ...levelSnapshotMutants,
   ...scanMutants,
   ...rangeMutants,

@@ -7,7 +7,7 @@ import { abortableSleep } from '../clock.js';
 import { toTlsProvider, type MirrorResult, type MirrorControl } from '../control.js';
 import { connect, KvorumError, type Entry, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { findFreePorts, LocalCluster } from '../../local/local-cluster.js';
-import { isMirrored } from '../../mirror/copy.js';
+import { isPermanentKey } from '../../mirror/mirrored-keys.js';
 import { Mirror } from '../../mirror/mirror.js';
 import { recordKey } from '../../mirror/record.js';
 import { systemEnv } from '../../mirror/outages.js';
@@ -156,7 +156,7 @@ export class MirrorRunner implements MirrorControl {
 }
 
 function toTextMap(entries: readonly Entry[]): Map<string, string> {
-  return new Map(entries.filter(isMirrored).map((entry) => [entry.keyText, entry.text()]));
+  return new Map(entries.filter(isPermanentKey).map((entry) => [entry.keyText, entry.text()]));
 }
 
 /**

@@ -1,0 +1,125 @@
+// Decides which keys of a cluster are mirrored: permanent keys, and keys with a TTL. A key on an ordinary lease, such as a
+// lock, belongs to a running client and is not mirrored. An entry shows only its lease's id, so the cluster is asked for
+// the lease's kind and time left. A lease that has ended counts as ordinary, because its keys are gone.
+
+import { toByteString } from '../base/bytes.js';
+import type { Entry, Kvorum, KvorumClient, PutStep, WriteStep } from '../client/index.js';
+import { leaseTimes, type LeaseTimes } from '../client/leases/lease-times.js';
+import { kvLimits } from '../kv/commands.js';
+import type { MirrorEnv, MirrorSide, OutageRetrier } from './outages.js';
+import { recordKey } from './record.js';
+
+/** A write to the target. `expiresAtMs` is by the mirror's clock, so that a write that is retried gains no time. */
+export type MirrorWrite = WriteStep | (PutStep & { readonly expiresAtMs: number });
+
+export interface MirroredEntry {
+  readonly entry: Entry;
+  /** `undefined` for a permanent key. */
+  readonly expiresAtMs: number | undefined;
+}
+
+export interface MirroredKeysOptions {
+  readonly source: Kvorum;
+  readonly target: Kvorum;
+  readonly retrier: OutageRetrier;
+  readonly env: MirrorEnv;
+  readonly signal: AbortSignal;
+}
+
+type LeasedKey = Pick<Entry, 'key' | 'leaseId'>;
+/** When each lease ends; `undefined` for one that is no TTL lease. */
+type Deadlines = Map<number, number | undefined>;
+
+/** A scan holds back this many entries or bytes, to look up their leases together. */
+const heldEntriesMax = 1_000;
+const heldBytesMax = 1_048_576;
+
+export function isPermanentKey({ keyText, leaseId }: Pick<Entry, 'keyText' | 'leaseId'>): boolean {
+  return leaseId === 0 && keyText !== recordKey;
+}
+
+/** An overdue key gets the shortest TTL, so that the target still passes through the source's revision. */
+export function toWriteStep(write: MirrorWrite, nowMs: number): WriteStep {
+  if (!('expiresAtMs' in write)) return write;
+  const { expiresAtMs, ...put } = write;
+  const ttlMs = Math.max(kvLimits.leaseTtlMsMin, Math.min(kvLimits.leaseTtlMsMax, Math.ceil(expiresAtMs - nowMs)));
+  return { ...put, ttlMs };
+}
+
+export class MirroredKeys {
+  /** The versions of keys with a TTL that were left out because the target's format level is too low. */
+  skippedCount = 0;
+  private readonly options: MirroredKeysOptions;
+
+  constructor(options: MirroredKeysOptions) {
+    this.options = options;
+  }
+
+  /** Yields the mirrored ones among a cluster's entries, in their order. */
+  async *scan(side: MirrorSide, entries: AsyncIterable<Entry> | Iterable<Entry>): AsyncGenerator<MirroredEntry, void> {
+    // The entries are of one revision, so the cluster's limit on leases bounds this map.
+    const deadlines: Deadlines = new Map();
+    const held: Entry[] = [];
+    let heldBytes = 0;
+    for await (const entry of entries) {
+      if (entry.keyText === recordKey) continue;
+      if (entry.leaseId === 0 && held.length === 0) {
+        yield { entry, expiresAtMs: undefined };
+        continue;
+      }
+      held.push(entry);
+      heldBytes += entry.key.length + entry.value.length;
+      if (held.length < heldEntriesMax && heldBytes < heldBytesMax) continue;
+      yield* await this.select(side, held.splice(0), deadlines);
+      heldBytes = 0;
+    }
+    yield* await this.select(side, held, deadlines);
+  }
+
+  /** Replaces each put that has a lease of the source: by a put with a deadline or, if it is not mirrored, by a delete. */
+  async resolveLeases(writes: readonly WriteStep[]): Promise<MirrorWrite[]> {
+    const leased = writes.filter(isLeasedPut).map(({ put, lease }) => ({ key: put, leaseId: lease }));
+    const deadlines = await this.readDeadlines('source', leased, new Map());
+    return writes.map((write) => {
+      if (!isLeasedPut(write)) return write;
+      const expiresAtMs = deadlines.get(write.lease);
+      return expiresAtMs === undefined ? { delete: write.put } : { put: write.put, value: write.value, expiresAtMs };
+    });
+  }
+
+  private async select(side: MirrorSide, entries: readonly Entry[], known: Deadlines): Promise<MirroredEntry[]> {
+    const leased = entries.filter(({ leaseId }) => leaseId !== 0);
+    const deadlines = await this.readDeadlines(side, leased, known);
+    return entries
+      .map((entry) => ({ entry, expiresAtMs: deadlines.get(entry.leaseId) }))
+      .filter(({ entry, expiresAtMs }) => entry.leaseId === 0 || expiresAtMs !== undefined);
+  }
+
+  /** Adds the keys' leases to `known` and returns it. Returns no deadlines if the target cannot hold keys with a TTL. */
+  private async readDeadlines(side: MirrorSide, keys: readonly LeasedKey[], known: Deadlines): Promise<Deadlines> {
+    const { retrier, env, signal } = this.options;
+    const unknown = new Map(
+      keys.filter(({ leaseId }) => !known.has(leaseId)).map(({ leaseId, key }) => [leaseId, key]),
+    );
+    if (unknown.size > 0) {
+      const leases = [...unknown].map(([leaseId, key]) => ({ leaseId, key: toByteString(key) }));
+      const found = await retrier.retry(side, () => this.leaseTimesOf(side).readTtlLeases(leases, { signal }));
+      for (const { leaseId } of leases) known.set(leaseId, undefined);
+      // Counting from the response errs on the late side.
+      for (const { leaseId, remainingMs } of found) known.set(leaseId, env.nowMs() + remainingMs);
+    }
+    const ttlKeyCount = keys.filter(({ leaseId }) => known.get(leaseId) !== undefined).length;
+    if (ttlKeyCount === 0) return known;
+    if (await retrier.retry('target', () => this.leaseTimesOf('target').hasTtlLeases({ signal }))) return known;
+    this.skippedCount += ttlKeyCount;
+    return new Map();
+  }
+
+  private leaseTimesOf(side: MirrorSide): LeaseTimes {
+    return (this.options[side] as KvorumClient)[leaseTimes]();
+  }
+}
+
+function isLeasedPut(write: WriteStep): write is PutStep & { readonly put: Uint8Array; readonly lease: number } {
+  return 'lease' in write;
+}
