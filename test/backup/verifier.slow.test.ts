@@ -37,7 +37,7 @@ function restore({ state, parts }: Saved): FakeStore {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, 0, currentFormatSupport);
   for (const part of parts) writer.addPart(part);
-  while (writer.deleteLeasedKeys()) writeTo(store, writer.takeBatch());
+  while (writer.settleLeases()) writeTo(store, writer.takeBatch());
   writer.end();
   writeTo(store, writer.takeBatch());
   return store;

@@ -19,7 +19,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic(
       'Put and get',
       'Keys Entry',
-      /^(Put|Get|Delete|Range|Count|Read|Write)(Options|Result|Selection)$|^(BytesLike|EntryRange|UpdateFunction|ConsistencyLevel|keyAfter|prefixEnd|makeEntry)$/,
+      /^(Put|Get|Update|Delete|Range|Count|Read|Write)(Options|Result|Selection)$|^(BytesLike|EntryRange|UpdateFunction|ConsistencyLevel|keyAfter|prefixEnd|makeEntry)$/,
     ),
     topic(
       'Connect to a cluster',
@@ -30,7 +30,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic('Run transactions', 'Transactions TransactionScope', /Transact|Step|^(Batch|Increment|Compare|Wanted)/),
     topic('Store typed values', 'Collections Collection', /Collection|Schema|Codec|^With/),
     topic('Watch for changes', 'Watches Watch', /^(Watch|Live|Changes)/),
-    topic('Expire keys', 'Leases Lease', /^(Lease|Regist)/),
+    topic('Expire keys', 'Leases Lease', /^(Lease|Regist|KeyTtl|SetTtl|PutExpiry)/),
     topic('Lock, elect and queue', 'Locks Lock', /Lock|^(Lead|Term|Guard|Barrier|Queue|Job|Take)/),
     topic('Read and undo history', 'History', /^(History|Change|Diff|Undo)/),
     topic('Control access', 'Access', /Access|Token/),

@@ -19,7 +19,7 @@ function restoredAt(backup: readonly Uint8Array[], revision: number): Uint8Array
   const store = new FakeStore();
   const writer = new RestoreWriter(store, header, 0, currentFormatSupport, undefined, undefined, { revision });
   for (const part of parts) if (part.kind !== 'header' && part.kind !== 'end') writer.addPart(part);
-  while (writer.deleteLeasedKeys()) writeTo(store, writer.takeBatch());
+  while (writer.settleLeases()) writeTo(store, writer.takeBatch());
   writer.end();
   writeTo(store, writer.takeBatch());
   const saved = save(store);
