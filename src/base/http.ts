@@ -16,6 +16,7 @@ export interface ApiRequest {
   readonly isSecure: boolean;
   /** From the connection's verified certificate, if it has one. */
   readonly identity: Identity | undefined;
+  /** All requests of one connection have the same object. */
   readonly remote: RemoteOrigin;
   /**
    * Aborts if the caller disconnects, or the node stops, before the response is complete. It is created on

@@ -133,20 +133,22 @@ export class KvorumClient implements Kvorum {
    * Takes ownership of a started engine. `releaseNetwork` frees the transport and is called after the engine has
    * closed.
    *
-   * @internal Use `connect`. A public constructor would expose the types of the whole engine.
+   * @internal Use `connect`. A public constructor would expose the types of the whole engine. A client with a `parent`
+   * on the same engine shares its clock, the leases behind TTLs, and its queues for contended keys.
    */
   constructor(
     engine: ClientEngine,
     timeoutMs: number,
     releaseNetwork: (done: () => void) => void,
     submitter: RequestSubmitter = engine,
+    parent?: KvorumClient,
   ) {
     this.#engine = engine;
     this.#submitter = submitter;
     this.#timeoutMs = timeoutMs;
     this.#releaseNetwork = releaseNetwork;
-    this.clock = createClientClock(engine);
-    this.#conflictQueues = new ConflictQueues(engine);
+    this.clock = parent?.clock ?? createClientClock(engine);
+    this.#conflictQueues = parent ? parent.#conflictQueues : new ConflictQueues(engine);
     this.#requester = {
       timeoutMs,
       nowMs: () => engine.nowMs(),
@@ -155,7 +157,7 @@ export class KvorumClient implements Kvorum {
       commit: (operation, options) => this.#commit(operation, options),
     };
     this.access = new AccessClient(this.#requester, this.clock);
-    this.#updateRunner = new UpdateRunner(engine);
+    this.#updateRunner = parent ? parent.#updateRunner : new UpdateRunner(engine);
     this.#leases = new Leases(engine, submitter, {
       write: (operation, options) => this.#write(operation, options),
       listLeases: (after, limit, options) =>
@@ -170,18 +172,20 @@ export class KvorumClient implements Kvorum {
       nowMs: () => engine.nowMs(),
       timeoutMs,
     });
-    this.#leaseTimes = new LeaseTimes(this.#requester);
-    this.#ttlKeys = new TtlKeys(engine, {
-      level: this.#leaseTimes,
-      grant: (ttlMs, timeLeftMs, holdsTtlKeys) =>
-        this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }, holdsTtlKeys),
-      renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
-      countKeys: async (id, options) => {
-        const request = { kind: 'leases', after: id - 1, limit: 1, ...readFieldsAtRevision(0) } as const;
-        const [first] = (await this.#callOrThrow<'leases'>(request, options)).leases;
-        return first?.leaseId === id ? first.keyCount : undefined;
-      },
-    });
+    this.#leaseTimes = parent ? parent.#leaseTimes : new LeaseTimes(this.#requester);
+    this.#ttlKeys = parent
+      ? parent.#ttlKeys
+      : new TtlKeys(engine, {
+          level: this.#leaseTimes,
+          grant: (ttlMs, timeLeftMs, holdsTtlKeys) =>
+            this.#leases.grantWithoutRenewal(ttlMs, { timeoutMs: timeLeftMs }, holdsTtlKeys),
+          renew: (id, timeLeftMs) => this.keepLease(id, { timeoutMs: timeLeftMs }),
+          countKeys: async (id, options) => {
+            const request = { kind: 'leases', after: id - 1, limit: 1, ...readFieldsAtRevision(0) } as const;
+            const [first] = (await this.#callOrThrow<'leases'>(request, options)).leases;
+            return first?.leaseId === id ? first.keyCount : undefined;
+          },
+        });
     this.#coordinationRecipes = new Recipes(this, engine, this.#leases, timeoutMs);
   }
 

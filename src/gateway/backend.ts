@@ -2,7 +2,7 @@
 // translates its protocol into commands, queries and watches. It does not deal with leaders, sessions,
 // retries or the wire encoding.
 
-import type { ClientKind, Clock, Entropy, Timers } from '../base/env.js';
+import type { ClientKind, Clock, Entropy, Timers, RemoteOrigin } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { KvorumClient, Transaction, TransactionResult } from '../client/index.js';
 import type { EngineRequest, EngineResponses } from '../client/internal.js';
@@ -23,6 +23,8 @@ export type { Requester, Rights, WatchRequest };
 export interface Principal extends NodePrincipal {
   /** The client's address, for the audit log and per-address limits. Absent or empty for this machine. */
   readonly address?: string | undefined;
+  /** One object for each client connection. The writes of different connections take turns. */
+  readonly connection?: RemoteOrigin | undefined;
 }
 
 /** Who makes a call, and for how long. */

@@ -2,6 +2,7 @@
 // whatever its tokens and addresses. It is connected to its own node, which relays its writes to the leader. Sessions,
 // retries and outcomes are therefore exactly those of a native client.
 
+import type { RemoteOrigin } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import {
   ClientEngine,
@@ -29,6 +30,9 @@ import { RequesterQueue } from './requester-queue.js';
 
 /** The limit on the bytes of keys and values in one user's pending requests. */
 export const engineBytesMax = 64 * 1_048_576;
+
+/** The origin of the gateway's own writes, such as its clean-ups. */
+const ownOrigin: RemoteOrigin = { address: '', isLocal: true };
 
 class InProcessNetwork implements ClientNetwork {
   readonly principal: string | undefined;
@@ -108,9 +112,9 @@ export class GatewayEngine extends ClientEngine {
   /** Submits requests to this engine on behalf of one of the user's tokens or addresses. */
   createSubmitter(requester: LinkRequester): RequestSubmitter {
     return {
-      submitCancellable: (request, timeoutMs, done) => {
+      submitCancellable: (request, timeoutMs, done, caller) => {
         // The engine sends nothing before the end of the tick.
-        const pending = this.submitCancellable(request, timeoutMs, done);
+        const pending = this.submitCancellable(request, timeoutMs, done, caller);
         this.network.requesterByRequest.set(pending, requester);
         return pending;
       },
@@ -161,6 +165,17 @@ export class GatewayEngine extends ClientEngine {
       super.isSessionOpenAfter(response) ||
       (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED' || code === 'COMPACTED'))
     );
+  }
+
+  protected override onWriteStarted(
+    { submittedAtMs, scheduled }: PendingRequest,
+    isOverloaded: boolean,
+    nowMs: number,
+  ): void {
+    const waits = this.gatewayContext.node.gatewayWriteWaits;
+    if (!isOverloaded) return waits.record(nowMs - submittedAtMs);
+    const origin = (scheduled.caller as RemoteOrigin | undefined) ?? ownOrigin;
+    waits.recordInOverload(nowMs - submittedAtMs, scheduled.cost, this.principal ?? 'anonymous', origin, nowMs);
   }
 
   protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {

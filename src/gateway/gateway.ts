@@ -76,7 +76,7 @@ export class Gateway implements Backend {
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
         else resolve(result as unknown as RequestResult<Request>);
       };
-      const { submitter } = pooled.getOrCreatePrincipalView(call.principal);
+      const submitter = pooled.getOrCreatePrincipalView(call.principal).submitterFor(call.principal.connection);
       if (call.signal === undefined) submitter.submitCancellable(command, timeoutMs, done);
       else submitAbortable(submitter, command, timeoutMs, call.signal, done);
     });
@@ -119,7 +119,7 @@ export class Gateway implements Backend {
     const pooled = this.engines.acquire(principal);
     try {
       await this.trackWait(pooled.engine.firstDialCompleted);
-      return await use(pooled.getOrCreatePrincipalView(principal).getClient(runTransaction));
+      return await use(pooled.getOrCreatePrincipalView(principal).getClient(principal.connection, runTransaction));
     } catch (error) {
       throw KvorumError.is(error) ? closedToUnavailable(error) : error;
     } finally {

@@ -222,6 +222,16 @@ type SlownessEvent =
       readonly electionTimeoutMsMin: Millis;
     };
 
+/** Writes have arrived faster than the cluster applies them for several seconds. */
+type WriteBacklogEvent = {
+  readonly kind: 'writeBacklog';
+  /** `gateway` is this node's queue of writes from the HTTP and etcd APIs. */
+  readonly queue: 'leader' | 'gateway';
+  readonly meanWaitMs: Millis;
+  /** The busiest first. `percent` is the share of the cost, and `address` is empty for a member's own machine. */
+  readonly callers: readonly { principal: string; address: string; writes: number; percent: number }[];
+};
+
 /** A request took longer than `limits.slowRequestMs`. Its phases add up to `totalMs`, apart from rounding. */
 type SlowRequestEvent =
   /** Describes the oldest write of a log entry. */
@@ -454,6 +464,7 @@ export type NodeEvent =
   | LeadershipEvent
   | SlownessEvent
   | SlowRequestEvent
+  | WriteBacklogEvent
   | MembersEvent
   | FormatEvent
   | SpaceEvent

@@ -22,6 +22,7 @@ import type { EtcdEndpoint, StoreProbeFrame } from '../wire/peers/frames.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
 import { AccessService } from './access/service.js';
 import type { UserCountLimiter } from './access/user-limits.js';
+import { WriteWaits } from './api/write-waits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { LocalHealth } from './observability/health.js';
 import type { ServerEnv } from './events.js';
@@ -137,6 +138,8 @@ export class ServerNode {
   /** The replica whose store a scrub has found corrupt. */
   private nonServingReplica: Replica | undefined;
   private phase: Phase = 'started';
+  /** The gateway's engines record here how long their writes wait. */
+  readonly gatewayWriteWaits = new WriteWaits('gateway', (event) => this.env.report(event));
   private isDraining = false;
   private readonly flushCall = new ScheduledCall(() => this.flush());
   private readonly stopCallbacks: (() => void)[] = [];

@@ -212,12 +212,5 @@ export const etcdApiMutants: readonly Mutant[] = [
       'renewal.remainingMs >= 0',
       'a keep-alive reports the remaining time, and renews again if none remains',
     ],
-    [
-      'a keep-alive waits behind the queued writes of other callers',
-      'lease/keep-alive.ts',
-      'isUrgent: true',
-      'isUrgent: false',
-      'a keep-alive overtakes queued writes, and is accepted when no more writes are',
-    ],
   ]),
 ];

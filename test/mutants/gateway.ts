@@ -15,7 +15,7 @@ export const gatewayMutants: readonly Mutant[] = [
   {
     id: 'GW1',
     name: 'a relayed write without a response is reported as not applied',
-    edits: [{ file: sender, find: "isMutation(pending.kind) ? 'unknown' : 'none'", replace: "'none'" }],
+    edits: [{ file: sender, find: "mayHaveEffect ? 'unknown' : 'none'", replace: "'none'" }],
     test: { file: backendTests, name: 'a relayed write that gets no response has the outcome unknown' },
   },
   {

@@ -1,10 +1,8 @@
 // A node's request and read path over a real state machine, whose store counts what is read. The test
 // controls time, ticks and store operations.
 
-import { commandLevels } from '../../src/kv/format-level.js';
 import type { OrderedStore } from '../../src/kv/store.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import { Proposals } from '../../src/server/api/proposals.js';
 import { Reads } from '../../src/server/api/reads.js';
 import { Requests } from '../../src/server/api/requests.js';
 import { StatusRequests } from '../../src/server/api/status-requests.js';
@@ -13,6 +11,7 @@ import { FreshnessClock } from '../../src/server/replica/freshness-clock.js';
 import type { NodeStatus } from '../../src/wire/clients/status.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
+import { createProposals } from './create-proposals.js';
 import { VirtualTime } from './snapshot-world.js';
 import { buildAccessResponse } from '../../src/server/access/queries.js';
 import { errorResponse } from '../../src/server/api/caller.js';
@@ -80,11 +79,10 @@ export class HeavyWorld {
       status: () => this.makeStatus(),
       scheduleFlush,
     });
-    const limits = { pendingCommandsMax: 65_536, pendingCommandBytesMax: 64 * 1_048_576 };
     this.requests = new Requests({
       access: openAccess,
       login: (caller, { requestId }) => caller.respond(errorResponse(requestId, 'DENIED', 'unknown user')),
-      proposals: new Proposals(limits, commandLevels.principal),
+      proposals: createProposals(),
       reads: this.reads,
       statusRequests: this.statuses,
       clock: this.time.clock,

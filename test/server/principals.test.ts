@@ -7,15 +7,17 @@ import type { ClientOperation, CommandResult } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { LeaseTable } from '../../src/kv/tables/leases.js';
 import { anonymousPrincipal, toPrincipal, type Principal } from '../../src/server/api/caller.js';
+import { packEntries, withPrincipal } from '../../src/server/api/entry-batches.js';
 import { buildLeaseKeysResponse, buildLeasesResponse, type LeaseSource } from '../../src/server/api/lease-responses.js';
 import { checkPrincipalLevel } from '../../src/server/api/level-check.js';
-import { Proposals, type ProposalBatch, type PendingWrite } from '../../src/server/api/proposals.js';
+import type { ProposalBatch, PendingWrite } from '../../src/server/api/proposals.js';
 import { Requests, type RequestsOptions } from '../../src/server/api/requests.js';
 import type { LeaseKeysRequest, LeasesRequest } from '../../src/wire/clients/requests.js';
 import { decodeClientCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { bytes, command, put } from '../kv/helpers.js';
+import { createProposals } from './create-proposals.js';
 import { FakeCaller } from './websocket-world.js';
 import { openAccess } from './open-access.js';
 
@@ -27,15 +29,25 @@ function writeOf(principal: Principal, operation: ClientOperation = put('a', '1'
   const caller = new FakeCaller();
   caller.principal = principal;
   const encoded = encodeCommand(command(operation, 1));
-  return { caller, requestId: 1, encodedCommand: encoded, command: decodeClientCommand(encoded) };
+  return {
+    caller,
+    requestId: 1,
+    encodedCommand: encoded,
+    command: decodeClientCommand(encoded),
+    arrivedMs: 0,
+    timeoutMs: 1_000,
+  };
 }
 
 function batchesOf(formatLevel: number, writes: readonly PendingWrite[]): ProposalBatch[] {
-  const proposals = new Proposals({ pendingCommandsMax: 10_000, pendingCommandBytesMax: 1e9 }, level);
+  const proposals = createProposals();
   for (const write of writes) expect(proposals.add(write)).toBe(true);
   const batches: ProposalBatch[] = [];
-  while (proposals.hasQueuedWrites) batches.push(...proposals.takeBatches(formatLevel, () => times));
-  proposals.drop(batches, () => undefined);
+  while (proposals.hasQueuedWrites) {
+    const taken = proposals.takeBatches(formatLevel, () => times);
+    proposals.drop(taken, () => undefined);
+    batches.push(...taken);
+  }
   expect([proposals.pendingCommandCount, proposals.pendingBytes]).toEqual([0, 0]);
   return batches;
 }
@@ -69,7 +81,7 @@ describe('proposed writes', () => {
     const writes = (principal: Principal): PendingWrite[] =>
       Array.from({ length: 8 }, () => writeOf(principal, put('a', value)));
     const sizes = (principal: Principal): number[] =>
-      batchesOf(level, writes(principal)).map((batch) => batch.writes.length);
+      packEntries(writes(principal).map(withPrincipal), level, () => times).map((batch) => batch.writes.length);
     expect(sizes(anonymousPrincipal)).toEqual([4, 4]);
     const long = toPrincipal({ cluster: 'c'.repeat(64), kind: 'user', name: 'u'.repeat(64) });
     expect(sizes(long)).toEqual([3, 3, 2]);

@@ -8,9 +8,11 @@ import { relaySenderLimits } from '../../src/server/relay/sender.js';
 import type { RelayLinkState } from '../../src/server/peers/links.js';
 import { Relay } from '../../src/server/relay/relay.js';
 import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
+import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { RelayFrame } from '../../src/wire/peers/relay-frames.js';
 import { FakeWorld } from '../client/fake-world.js';
+import { command } from '../kv/helpers.js';
 
 const limits = { requestsMax: 100, streamsMax: 0 };
 const write = (requestId: number, bytes = 1): RequestFrame => ({
@@ -172,4 +174,20 @@ test('a member may relay only requests', () => {
   const batch = { kind: 'relayRequests', ...caller, supportsSlots: true, supportsHealth: true } as const;
   for (const message of [encodeClientFrames([{ kind: 'relay', requestId: 1 }]), Uint8Array.of(0xc1)])
     expect(() => leader.receive('f', { ...batch, message })).toThrow(expect.objectContaining({ code: 'PROTOCOL' }));
+});
+
+test("a backlog stays in the relay, where renewals and another caller's write overtake it", () => {
+  const pair = new Pair();
+  const bulk = pair.caller();
+  for (let id = 1; id <= 10; id++) pair.send(write(id, 1_048_576), bulk);
+  const renewal = encodeCommand(command({ kind: 'keepLeases', leaseIds: [1] }, 2));
+  pair.send({ kind: 'write', requestId: 11, timeoutMs: 1_000, command: renewal }, bulk);
+  pair.send(write(12, 7));
+  const sizes = () => pair.served.map(({ frame }) => frame.kind === 'write' && frame.command.length);
+  expect(sizes()).toEqual([1_048_576, renewal.length]);
+  pair.respond(0, 1);
+  expect(pair.served[2]?.frame).toMatchObject({ command: { length: 7 }, timeoutMs: 994 });
+  pair.follower.onLinkLost('l');
+  const unknown = pair.responses.filter((response) => response.kind === 'error' && response.outcome === 'unknown');
+  expect([unknown.length, pair.responses.length]).toEqual([pair.served.length - 1, 12]);
 });

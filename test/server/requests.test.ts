@@ -5,7 +5,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { CommandResult, SessionHeader } from '../../src/kv/commands.js';
 import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
-import { Proposals, type PendingWrite } from '../../src/server/api/proposals.js';
+import type { PendingWrite } from '../../src/server/api/proposals.js';
 import type { Reads } from '../../src/server/api/reads.js';
 import { Requests } from '../../src/server/api/requests.js';
 import type { StatusRequests } from '../../src/server/api/status-requests.js';
@@ -14,6 +14,7 @@ import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-co
 import { localVersions } from '../../src/wire/versions.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
+import { createProposals } from './create-proposals.js';
 import { ClientsWorld, FakeCaller } from './websocket-world.js';
 import { VirtualTime } from './snapshot-world.js';
 import { openAccess, unexpected } from './open-access.js';
@@ -23,8 +24,7 @@ const sessionSlot = { slot: 4, epochIndex: 9, epochPosition: 2 };
 
 function world(getAt: (key: string) => undefined) {
   const damaged: Error[] = [];
-  const limits = { pendingCommandsMax: 100, pendingCommandBytesMax: 1_000_000 };
-  const proposals = new Proposals(limits, commandLevels.principal);
+  const proposals = createProposals();
   const requests = new Requests({
     access: openAccess,
     login: unexpected,
@@ -47,7 +47,7 @@ function writeOf(caller: FakeCaller, requestId: number, key: string): PendingWri
   const encodedCommand = encodeCommand(command(put(key, 'v', ifRevision(1)), requestId));
   const decoded = decodeCommand(encodedCommand);
   if (decoded.kind !== 'client') throw new Error('not a command of a client');
-  return { caller, requestId, encodedCommand, command: decoded };
+  return { caller, requestId, encodedCommand, command: decoded, arrivedMs: 0, timeoutMs: 1_000 };
 }
 
 test('a conflict at revision 0 returns no entry, whatever was written since', () => {

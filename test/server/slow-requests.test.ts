@@ -8,9 +8,13 @@ import type { NodeEvent } from '../../src/server/events.js';
 
 const caller = { principal: anonymousPrincipal };
 
-function batchOf(count: number): ProposalBatch {
+/** One write for each arrival time. */
+function batchOf(...arrivalsMs: number[]): ProposalBatch {
   const write = { caller, command: { operation: { kind: 'put', key: 'a-key', value: 'a-value' } } };
-  return { payload: new Uint8Array(40), writes: new Array(count).fill(write) } as unknown as ProposalBatch;
+  return {
+    payload: new Uint8Array(40),
+    writes: arrivalsMs.map((arrivedMs) => ({ ...write, arrivedMs })),
+  } as unknown as ProposalBatch;
 }
 
 /** `at(time)` sets the clock and returns the log. */
@@ -27,17 +31,14 @@ test.each([
   [100, 1],
 ])('a write of %i ms is reported %i times', (totalMs, count) => {
   const { at, events } = setUp();
-  at(0).onWriteQueued(20);
-  at(0).onProposed([batchOf(1)], 7);
+  at(0).onProposed([batchOf(0)], 7);
   at(totalMs).onEntryApplied(7);
   expect(events).toHaveLength(count);
 });
 
 test('the oldest write of an entry is split into phases, without its key or value', () => {
   const { at, events } = setUp();
-  at(1_000).onWriteQueued(20);
-  at(1_005).onWriteQueued(20);
-  at(1_010).onProposed([batchOf(2)], 7);
+  at(1_010).onProposed([batchOf(1_005, 1_000)], 7);
   at(1_030).onLogSynced();
   at(1_040).onCommitted(6);
   at(1_041).onEntryApplied(6);
@@ -50,23 +51,19 @@ test('the oldest write of an entry is split into phases, without its key or valu
 
 test('a slow leader disk that followers overtake shows in the queue time and the last sync', () => {
   const { at, events } = setUp();
-  at(0).onWriteQueued(20);
-  at(0).onProposed([batchOf(1)], 1);
+  at(0).onProposed([batchOf(0)], 1);
   at(2).onCommitted(1);
   at(3).onEntryApplied(1);
-  at(4).onWriteQueued(20);
   at(300).onLogSynced();
-  at(300).onProposed([batchOf(1)], 2);
+  at(300).onProposed([batchOf(4)], 2);
   at(302).onCommitted(2);
   at(303).onEntryApplied(2);
   expect(events).toMatchObject([{ queueMs: 296, fsyncMs: 2, replicationMs: 0, applyMs: 1, lastSyncMs: 300 }]);
 });
 
-test('each part of a backlog has its own arrival time, also after a rejected proposal', () => {
+test('each part of a backlog has its own arrival time', () => {
   const { at, events } = setUp();
-  for (const timeMs of [0, 50, 120]) at(timeMs).onWriteQueued(1_000_000);
-  at(200).onProposed([batchOf(1)], undefined);
-  at(400).onProposed([batchOf(1), batchOf(1)], 1);
+  at(400).onProposed([batchOf(50), batchOf(120)], 1);
   at(410).onCommitted(1);
   at(430).onCommitted(2);
   at(430).onEntryApplied(1);
@@ -79,13 +76,10 @@ test('each part of a backlog has its own arrival time, also after a rejected pro
 
 test('writes that fail with the leadership are reported once, and do not affect later ones', () => {
   const { at, events } = setUp();
-  at(0).onWriteQueued(20);
-  at(0).onProposed([batchOf(1)], 1);
+  at(0).onProposed([batchOf(0)], 1);
   at(5).onLogSynced();
-  at(6).onWriteQueued(20);
   at(2_000).onWritesDropped();
-  at(9_000).onWriteQueued(20);
-  at(9_000).onProposed([batchOf(1)], 1);
+  at(9_000).onProposed([batchOf(9_000)], 1);
   at(9_001).onEntryApplied(1);
   expect(events).toMatchObject([{ outcome: 'unknown', fsyncMs: 5, replicationMs: 1_995, applyMs: 0 }]);
 });
@@ -110,21 +104,19 @@ test.each([
 test('the clock is read per entry and per round, not per request', () => {
   const { at, clockReads } = setUp();
   const log = at(0);
-  for (let count = 0; count < 60; count++) log.onWriteQueued(300);
-  log.onProposed([batchOf(60)], 1);
+  log.onProposed([batchOf(...new Array<number>(60).fill(0))], 1);
   log.onLogSynced();
   log.onCommitted(1);
   log.onEntryApplied(1);
-  expect(clockReads()).toBe(5);
+  expect(clockReads()).toBe(4);
   const read = readOf('get', { startedMs: 0, confirmedMs: 0, appliedMs: 0 });
   for (let count = 0; count < 60; count++) log.onReadFinished(read, true);
-  expect(clockReads()).toBe(6);
+  expect(clockReads()).toBe(5);
 });
 
 test('the histograms count every write and every get, also those below the threshold', () => {
   const { at, events } = setUp();
-  for (let write = 0; write < 3; write++) at(0).onWriteQueued(20);
-  at(0).onProposed([batchOf(3)], 7);
+  at(0).onProposed([batchOf(0, 10, 20)], 7);
   at(40).onEntryApplied(7);
   const read = (readIndexTimes: ReadIndexTimes): TimedRead => ({
     caller,
@@ -136,7 +128,7 @@ test('the histograms count every write and every get, also those below the thres
   for (let get = 0; get < 150; get++) at(20).onReadFinished(read(round), true);
   at(90).onReadFinished(read({ ...round }), true);
   const { writeDurations, readDurations } = at(90);
-  expect([writeDurations.sumMs, readDurations.sumMs]).toEqual([3 * 40, 150 * 20 + 90]);
+  expect([writeDurations.sumMs, readDurations.sumMs]).toEqual([40 + 30 + 20, 150 * 20 + 90]);
   expect(readDurations.counts.filter((count) => count > 0)).toEqual([150, 1]);
   expect(events).toEqual([]);
 });

@@ -6,6 +6,7 @@
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
+import { leaseReserveRequests } from '../../base/scheduling/write-scheduler.js';
 import { forOlderRelease } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import {
@@ -212,10 +213,11 @@ export class Connection implements LinkOwner, RequestConnection {
 
   // ---- requests
 
-  /** Whether another request may be added now. */
-  hasCapacity(nowMs: number): boolean {
-    if (this.state !== 'ready' || this.isCongested(nowMs)) return false;
-    return this.requestsInFlight.size + this.outbox.count < this.context.limits.connectionRequestsMax;
+  /** Whether another request may be added now. Grants and renewals (`isLease`) have a reserve. */
+  hasCapacity(nowMs: number, isLease = false): boolean {
+    if (this.state !== 'ready' || (isLease ? nowMs < this.blockedUntilMs : this.isCongested(nowMs))) return false;
+    const requestsMax = this.context.limits.connectionRequestsMax + (isLease ? leaseReserveRequests : 0);
+    return this.requestsInFlight.size + this.outbox.count < requestsMax;
   }
 
   /** Whether the send buffers are full. No event signals that they have drained, so callers poll. */

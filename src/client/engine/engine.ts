@@ -18,10 +18,17 @@ import { Connections, type DialOptions } from './connections.js';
 import { EngineContext } from './context.js';
 import type { ClientEnv, ClientEvent, ClientNetworkHandler, ConnectedNode } from './env.js';
 import { RequestSender } from './request-sender.js';
-import { abandonedError, outcomeSuffix, deadlineError, isFinalRejection } from './failures.js';
+import {
+  abandonedError,
+  backlogError,
+  outcomeSuffix,
+  deadlineError,
+  isFinalRejection,
+  pendingLimitError,
+} from './failures.js';
 import { resolveLimits, type ClientLimits } from './limits.js';
 import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
-import { isUrgent, RequestQueues } from './request-queues.js';
+import { RequestQueues } from './request-queues.js';
 import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
 import type { EngineCallback, EngineRequest, EngineResult } from './requests.js';
 import { SeenRevisionTracker } from './read-routing.js';
@@ -81,9 +88,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.sender.scheduleSend();
     });
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
-    this.sender = new RequestSender(this.context, this.connections, this.sessions, this.queues, (request, error) =>
-      this.completeRequest(request, 'dropped', error),
-    );
+    this.sender = new RequestSender(this.context, this.connections, this.sessions, this.queues, {
+      failRequest: (request, error) => this.completeRequest(request, 'dropped', error),
+      onWriteStarted: (request, isOverloaded, nowMs) => this.onWriteStarted(request, isOverloaded, nowMs),
+    });
     this.networkHandler = {
       onOpen: (link) => ownersByLink.get(link)?.linkOpened(),
       onMessage: (link, message) => ownersByLink.get(link)?.linkMessage(message),
@@ -234,10 +242,22 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.submitCancellable(request, timeoutMs, done);
   }
 
-  /** Like `submit`, and returns a handle that cancels the request. */
-  submitCancellable(request: EngineRequest, timeoutMs: number, done: EngineCallback): Pick<PendingRequest, 'cancel'> {
+  /** Like `submit`, and returns a handle that cancels the request. The writes of each `caller` take turns. */
+  submitCancellable(
+    request: EngineRequest,
+    timeoutMs: number,
+    done: EngineCallback,
+    caller?: object,
+  ): Pick<PendingRequest, 'cancel'> {
     const callback = this.wrapCallback(request, done);
-    const pending = createRequest(this, this.seenRevision.withMinRevision(request), this.nowMs(), timeoutMs, callback);
+    const pending = createRequest(
+      this,
+      this.seenRevision.withMinRevision(request),
+      this.nowMs(),
+      timeoutMs,
+      callback,
+      caller,
+    );
     this.admitOrReject(pending);
     return pending;
   }
@@ -249,6 +269,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   protected wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     return done;
   }
+
+  /** A hook for subclasses: a write has left its queue, and is about to be sent. */
+  protected onWriteStarted(_request: PendingRequest, _isOverloaded: boolean, _nowMs: number): void {}
 
   /**
    * Opens a stream on a connected node. `reader` is not called before this returns. A stream that cannot be
@@ -325,15 +348,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     if (closed !== undefined) return closed;
     const tooLarge = tooLargeError(request.request);
     if (tooLarge !== undefined) return tooLarge;
-    const { requestsMax, requestBytesMax } = this.context.limits;
-    if (this.requestDeadlines.size >= requestsMax && !isUrgent(request)) {
-      const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
-      return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
-    }
-    if (this.pendingBytes + request.bytes > requestBytesMax && !isUrgent(request)) {
-      const message = `the pending requests of this client hold ${this.pendingBytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
-      return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
-    }
+    if (!this.hasRoomFor(request) && !this.makeRoomFor(request)) return this.limitError();
     const endpoint = request.traits.endpoint(request.request);
     if (endpoint !== undefined) {
       const connection = this.connections.connectionForEndpoint(request, endpoint);
@@ -344,6 +359,23 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       if (this.phase === 'running') connection.dial();
     }
     return undefined;
+  }
+
+  private hasRoomFor({ bytes }: PendingRequest): boolean {
+    const { requestsMax, requestBytesMax } = this.context.limits;
+    return this.requestDeadlines.size < requestsMax && this.pendingBytes + bytes <= requestBytesMax;
+  }
+
+  private makeRoomFor(request: PendingRequest): boolean {
+    return this.queues.writes.makeRoom(
+      request.scheduled,
+      () => this.hasRoomFor(request),
+      ({ item }) => this.completeRequest(item, 'dropped', this.limitError()),
+    );
+  }
+
+  private limitError(): KvorumError {
+    return pendingLimitError(this.context.limits, this.pendingCount, this.pendingBytes);
   }
 
   private admitOrReject(request: PendingRequest): void {
@@ -556,6 +588,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         }
         return;
       case 'backOff':
+        if (request.isWrite) this.queues.writes.noteResponse(this.nowMs());
         this.scheduleRetry(request);
         return;
       case 'fail': {
@@ -576,7 +609,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   private scheduleRetry(request: PendingRequest): void {
     const { limits, env, timerQueue } = this.context;
     const backoffMs = this.context.jitteredBackoffMs(request.rejections, limits.retryMsMin, limits.retryMsMax);
-    request.delayUntil(timerQueue, env.clock.nowMs() + backoffMs);
+    const retryAtMs = env.clock.nowMs() + backoffMs;
+    // A retry that cannot finish would add to the overload, and turn a definite failure into an unknown outcome.
+    const isRefusedWrite = request.isWrite && request.cause?.code === 'OVERLOADED' && !request.scheduled.isLease;
+    const isFutile = isRefusedWrite && retryAtMs + this.queues.writes.timeNeededMs(request.timeoutMs) > request.atMs;
+    request.delayUntil(timerQueue, isFutile ? request.atMs + limits.retryMsMax : retryAtMs);
     this.queues.delayedRequests.add(request);
   }
 
@@ -591,7 +628,9 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
     const hasLeader = connections.leader !== undefined && !connections.isRelayStalled;
-    this.abandonRequest(request, deadlineError(request, hasLeader, connections));
+    const isUnsentWrite = request.isWrite && request.session === undefined;
+    const isBacklogged = isUnsentWrite && hasLeader && this.queues.writes.isOverloaded(this.nowMs());
+    this.abandonRequest(request, isBacklogged ? backlogError(request) : deadlineError(request, hasLeader, connections));
   }
 
   onCancel(request: PendingRequest, cause: unknown): void {
@@ -616,6 +655,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   private completeRequest(request: PendingRequest, end: WriteOutcome, result: EngineResult | KvorumError): void {
     if (request.state === 'done') return;
+    if (end === 'executed') this.queues.writes.recordCompletion(request.scheduled, this.context.env.clock);
     this.queues.remove(request);
     if (request.isWrite) this.sessions.finishWrite(request, end);
     request.finish();

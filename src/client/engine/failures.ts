@@ -3,6 +3,7 @@
 // distinguish a stopped cluster from a wrong address.
 
 import { KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
+import type { ClientLimits } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import { isProtocolMismatch } from '../../wire/versions.js';
 
@@ -58,6 +59,26 @@ export function deadlineError(
     }
   }
   return new KvorumError('TIMEOUT', `no response within ${timeoutMs} ms${tail}`, { outcome, details });
+}
+
+/** The error for a write that has waited for earlier writes until it could no longer finish in time. */
+export function backlogError({ timeoutMs, outcome }: PendingRequest): KvorumError {
+  const message = `writes arrive faster than the cluster applies them, and this one could no longer finish within ${timeoutMs} ms; send fewer at a time, or allow more time`;
+  return new KvorumError('OVERLOADED', message, { outcome, details: { timeoutMs } });
+}
+
+/** The error for a request beyond `requestsMax` or `requestBytesMax`. No copy of it can take effect. */
+export function pendingLimitError(
+  { requestsMax, requestBytesMax }: ClientLimits,
+  count: number,
+  bytes: number,
+): KvorumError {
+  if (count >= requestsMax) {
+    const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
+    return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
+  }
+  const message = `the pending requests of this client hold ${bytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
+  return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
 }
 
 /** The message suffix for an outcome. */

@@ -10,7 +10,9 @@
 
 import { assert } from '../../base/assert.js';
 import type { Outcome } from '../../base/errors.js';
+import { ScheduledWrite } from '../../base/scheduling/write-scheduler.js';
 import type { ErrorResponse } from '../../wire/clients/responses.js';
+import { isLeaseOperation, operationCost, writeCost } from '../../wire/commands/cost.js';
 import {
   requestTraits,
   type EngineCallback,
@@ -52,6 +54,8 @@ export interface RequestBase extends TimerItem {
   /** The request's position in its queue, set by that queue. */
   queuePosition: number;
   readonly isWrite: boolean;
+  /** The request's caller and cost, and for a write its state in the scheduler. */
+  readonly scheduled: ScheduledWrite<PendingRequest>;
   readonly readFrom: ReadFrom;
   /** Only the leader can serve it. */
   readonly needsLeader: boolean;
@@ -150,8 +154,9 @@ export function createRequest(
   nowMs: number,
   timeoutMs: number,
   done: EngineCallback,
+  caller?: object,
 ): PendingRequest {
-  return new RequestRecord(owner, request, nowMs, timeoutMs, done) as PendingRequest;
+  return new RequestRecord(owner, request, nowMs, timeoutMs, done, caller) as PendingRequest;
 }
 
 /**
@@ -168,6 +173,7 @@ class RequestRecord implements RequestBase {
   readonly request: EngineRequest;
   readonly traits: RequestTraits<EngineRequest>;
   readonly isWrite: boolean;
+  readonly scheduled: ScheduledWrite<PendingRequest>;
   readonly readFrom: ReadFrom;
   readonly needsLatestState: boolean;
   readonly needsSeenRevision: boolean;
@@ -194,7 +200,14 @@ class RequestRecord implements RequestBase {
   private retryTimer: Timer | undefined = undefined;
   private readonly owner: RequestOwner;
 
-  constructor(owner: RequestOwner, request: EngineRequest, nowMs: number, timeoutMs: number, done: EngineCallback) {
+  constructor(
+    owner: RequestOwner,
+    request: EngineRequest,
+    nowMs: number,
+    timeoutMs: number,
+    done: EngineCallback,
+    caller: object | undefined,
+  ) {
     const traits = requestTraits(request);
     this.owner = owner;
     this.request = request;
@@ -204,6 +217,9 @@ class RequestRecord implements RequestBase {
     this.needsLatestState = traits.needsLatestState(request);
     this.needsSeenRevision = traits.needsSeenRevision(request);
     this.bytes = traits.sizeBytes(request);
+    const operation = request.kind === 'write' || request.kind === 'transaction' ? request.operation : undefined;
+    const cost = operation === undefined ? this.bytes + operationCost : writeCost(operation, this.bytes);
+    this.scheduled = new ScheduledWrite(this as PendingRequest, '', caller, cost, isLeaseOperation(operation?.kind));
     this.done = done;
     this.submittedAtMs = nowMs;
     this.timeoutMs = timeoutMs;
@@ -339,6 +355,7 @@ class RequestRecord implements RequestBase {
   }
 
   private markQueued(): void {
+    this.scheduled.sample = undefined;
     this.state = 'queued';
     this.connection = undefined;
   }

@@ -1,8 +1,9 @@
-// The client's FIFO queues of requests that are not yet on a connection, one queue per resource they wait
+// The client's queues of requests that are not yet on a connection, one queue per resource they wait
 // for. A request is in at most one queue, and `requestsMax` bounds the total.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
+import { senderWindow, WriteScheduler } from '../../base/scheduling/write-scheduler.js';
 import type { PendingRequest } from './pending-request.js';
 
 /** A FIFO queue that also supports removing a cancelled request from the middle. */
@@ -20,16 +21,16 @@ export class RequestQueue extends AscendingMap<PendingRequest> {
   }
 }
 
-export function isUrgent({ request }: PendingRequest): boolean {
-  return request.kind === 'write' && request.isUrgent === true;
-}
-
 export class RequestQueues {
   /** Writes to retry, which already have their stamp (session and sequence number). */
   readonly writeRetries = new RequestQueue();
-  /** Writes that need a stamp. */
-  private readonly writes = new RequestQueue();
-  private readonly urgentWrites = new RequestQueue();
+  /** The same for grants and renewals. */
+  readonly leaseRetries = new RequestQueue();
+  /**
+   * Queues the writes that need a stamp. A write counts as in flight for as long as it has one, also while it backs
+   * off, so retries take the place of new writes instead of adding to them.
+   */
+  readonly writes = new WriteScheduler<PendingRequest>(senderWindow);
   readonly leaderReads = new RequestQueue();
   readonly reads = new RequestQueue();
   readonly statusRequests = new RequestQueue();
@@ -38,25 +39,20 @@ export class RequestQueues {
 
   /** Whether nothing is ready to send. Requests that are backing off do not count. */
   get isEmpty(): boolean {
-    const writeCount = this.writeRetries.size + this.writes.size + this.urgentWrites.size;
-    return writeCount + this.leaderReads.size + this.reads.size + this.statusRequests.size === 0;
-  }
-
-  /** The write that gets the next stamp. */
-  get nextWrite(): PendingRequest | undefined {
-    return this.urgentWrites.first ?? this.writes.first;
-  }
-
-  /** The queue in which a write waits for its stamp. */
-  queueForUnsequencedWrite(request: PendingRequest): RequestQueue {
-    return isUrgent(request) ? this.urgentWrites : this.writes;
+    if (this.writes.hasQueuedWrites || this.writeRetries.size + this.leaseRetries.size > 0) return false;
+    return this.leaderReads.size + this.reads.size + this.statusRequests.size === 0;
   }
 
   add(request: PendingRequest): void {
-    this.queueFor(request).add(request);
+    if (!request.isWrite || request.session !== undefined) return this.queueFor(request).add(request);
+    // A write that has lost its stamp is still in the window.
+    this.writes.remove(request.scheduled);
+    this.writes.add(request.scheduled);
   }
 
+  /** Removes a request that is about to complete. */
   remove(request: PendingRequest): void {
+    this.writes.remove(request.scheduled);
     switch (request.state) {
       case 'queued':
         this.queueFor(request).remove(request);
@@ -75,7 +71,7 @@ export class RequestQueues {
   private queueFor(request: PendingRequest): RequestQueue {
     switch (request.category) {
       case 'write':
-        return request.session === undefined ? this.queueForUnsequencedWrite(request) : this.writeRetries;
+        return request.scheduled.isLease ? this.leaseRetries : this.writeRetries;
       case 'read':
         return request.needsLeader ? this.leaderReads : this.reads;
       case 'status':

@@ -1,11 +1,12 @@
 // Sends the client's queued requests once per event-loop tick, batched into messages, with writes in sequence
 // order. It chooses each request's connection and gives each write its stamp (session and sequence number).
-// It fails only requests that cannot be sent: a status request to an unreachable node, and requests too new
-// for the node's version.
+// It fails only requests that cannot be sent: a status request to an unreachable node, requests too new
+// for the node's version, and writes that a backlog has left too little time.
 
 import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
 import { commandLevels } from '../../kv/format-level.js';
+import { mayShed } from '../../wire/commands/cost.js';
 import type { Connection } from './connection.js';
 import type { Connections } from './connections.js';
 import type { EngineContext } from './context.js';
@@ -14,34 +15,40 @@ import type { PendingRequest } from './pending-request.js';
 import type { Sessions } from './sessions.js';
 import { SuspendDetector } from './liveness.js';
 import { Timer } from './timer-queue.js';
-import { isFinalRejection } from './failures.js';
+import { backlogError, isFinalRejection } from './failures.js';
 
 /** How often a full buffer is polled. */
 const congestionPollMs = 5;
+
+export interface SenderEvents {
+  /** Completes a request that cannot be sent. */
+  failRequest(request: PendingRequest, error: KvorumError): void;
+  /** A write has left the scheduler's queue. */
+  onWriteStarted(request: PendingRequest, isOverloaded: boolean, nowMs: number): void;
+}
 
 export class RequestSender {
   private readonly context: EngineContext;
   private readonly connections: Connections;
   private readonly sessions: Sessions;
   private readonly queues: RequestQueues;
-  private readonly failRequest: (request: PendingRequest, error: KvorumError) => void;
+  private readonly events: SenderEvents;
   private readonly congestionTimer: Timer;
   private readonly suspendDetector: SuspendDetector;
   private readonly sendCall = new ScheduledCall(() => this.sendQueued());
 
-  /** `failRequest` completes a request that cannot be sent. */
   constructor(
     context: EngineContext,
     connections: Connections,
     sessions: Sessions,
     queues: RequestQueues,
-    failRequest: (request: PendingRequest, error: KvorumError) => void,
+    events: SenderEvents,
   ) {
     this.context = context;
     this.connections = connections;
     this.sessions = sessions;
     this.queues = queues;
-    this.failRequest = failRequest;
+    this.events = events;
     this.congestionTimer = new Timer(context.timerQueue, () => this.scheduleSend());
     this.suspendDetector = new SuspendDetector(context.env.clock, (suspendedMs) => {
       sessions.onSuspended(suspendedMs);
@@ -77,10 +84,25 @@ export class RequestSender {
   }
 
   private sendWrites(leader: Connection, nowMs: number): void {
+    const { leaseRetries, writeRetries, writes } = this.queues;
+    this.sendRetries(leaseRetries, leader, nowMs);
+    this.sendRetries(writeRetries, leader, nowMs);
+    for (let next = writes.peek(); next !== undefined; next = writes.peek()) {
+      const request = next.item;
+      if (!leader.hasCapacity(nowMs, next.isLease)) break;
+      if (this.failIfUnsupported(request, leader) || this.failIfTooLate(request, nowMs)) continue;
+      if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) break;
+      writes.start(next);
+      this.events.onWriteStarted(request, writes.isOverloaded(nowMs), nowMs);
+      this.sendWrite(request, leader, nowMs);
+    }
+    writes.endBatch(nowMs);
+  }
+
+  private sendRetries(writeRetries: RequestQueue, leader: Connection, nowMs: number): void {
     const { queues } = this;
-    const { writeRetries } = queues;
     for (let request = writeRetries.first; request !== undefined; request = writeRetries.first) {
-      if (!leader.hasCapacity(nowMs)) return;
+      if (!leader.hasCapacity(nowMs, request.scheduled.isLease)) return;
       writeRetries.remove(request);
       if (this.failIfUnsupported(request, leader)) continue;
       // If no earlier attempt of the write can take effect and its session may have expired, give it a new
@@ -88,13 +110,14 @@ export class RequestSender {
       if (!request.mayHaveEffect && this.sessions.clearSequenceIfStale(request, nowMs)) queues.add(request);
       else this.sendWrite(request, leader, nowMs);
     }
-    for (let request = queues.nextWrite; request !== undefined; request = queues.nextWrite) {
-      if (!leader.hasCapacity(nowMs)) return;
-      if (this.failIfUnsupported(request, leader)) continue;
-      if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) return;
-      queues.queueForUnsequencedWrite(request).remove(request);
-      this.sendWrite(request, leader, nowMs);
-    }
+  }
+
+  private failIfTooLate(pending: PendingRequest, nowMs: number): boolean {
+    const { request, atMs, timeoutMs, sequence } = pending;
+    if (!this.queues.writes.isTooLate(atMs, timeoutMs, nowMs)) return false;
+    if (request.kind === 'write' && !mayShed(request.operation.kind, sequence)) return false;
+    this.events.failRequest(pending, backlogError(pending));
+    return true;
   }
 
   private sendWrite(request: PendingRequest, leader: Connection, nowMs: number): void {
@@ -118,7 +141,7 @@ export class RequestSender {
     const level = request.traits.requiredFormatLevel(request.request);
     if (level <= formatLevelMax) return false;
     const message = `${nodeId} runs an older version, which supports format levels up to ${formatLevelMax}, but this request needs level ${level}: upgrade all nodes, then run kvorum upgrade`;
-    this.failRequest(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
+    this.events.failRequest(request, new KvorumError('UNSUPPORTED', message, { outcome: request.outcome }));
     return true;
   }
 
@@ -147,6 +170,6 @@ export class RequestSender {
     const { outcome } = request;
     const { lastError: cause } = connection;
     const { code, details } = isFinalRejection(cause) ? cause : { code: 'UNAVAILABLE' as const, details: {} };
-    this.failRequest(request, new KvorumError(code, message, { outcome, details, cause }));
+    this.events.failRequest(request, new KvorumError(code, message, { outcome, details, cause }));
   }
 }

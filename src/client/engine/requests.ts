@@ -44,11 +44,6 @@ export interface EngineWrite {
   /** The engine keeps the operation until the write completes, so its bytes must not change. */
   readonly operation: ClientOperation;
   readonly guard?: Guard;
-  /**
-   * Sent ahead of queued writes, and accepted above the limits on pending requests, so the caller must bound these
-   * writes. For lease renewals on an engine that many callers share.
-   */
-  readonly isUrgent?: boolean;
 }
 
 /** A transaction, whose response has the results of its steps. */

@@ -2,6 +2,7 @@
 // needed (Raft dissertation §6.3). It must never acknowledge a sequence whose caller still waits, or the
 // state machine would reject that write as STALE forever.
 
+import { leaseReserveRequests } from '../../base/scheduling/write-scheduler.js';
 import {
   createSlotClaim,
   type SessionId,
@@ -21,7 +22,7 @@ export class Session {
   readonly id: SessionId;
   readonly createdClusterTimeMs: number;
   state: SessionState = 'opening';
-  /** A retired session is given no new writes. */
+  /** A retired session is given no new writes, except grants and renewals while its successor opens. */
   isRetired = false;
   /**
    * The local send time of the latest write that got a response. The cluster saw the session at that time or
@@ -58,6 +59,11 @@ export class Session {
 
   get hasCapacity(): boolean {
     return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow;
+  }
+
+  /** Whether a grant or renewal fits. Their reserve is still within the cluster's window. */
+  get hasLeaseCapacity(): boolean {
+    return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow + leaseReserveRequests;
   }
 
   /**

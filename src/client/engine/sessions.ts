@@ -47,7 +47,7 @@ export class Sessions {
    * cluster time.
    */
   assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
-    const session = this.usableSession(source, nowMs);
+    const session = this.usableSession(source, nowMs) ?? this.reserveSession(request, nowMs);
     if (session === undefined) return false;
     request.setSessionSequence(session, session.takeSequence());
     return true;
@@ -146,6 +146,14 @@ export class Sessions {
     session = new Session(toByteString(this.entropy.bytes(16)), clusterTimeMs, nowMs);
     this.currentSession = session;
     return session;
+  }
+
+  /** A session for a grant or renewal, which waits neither for a full window nor for another session to open. */
+  private reserveSession({ scheduled }: PendingRequest, nowMs: number): Session | undefined {
+    if (!scheduled.isLease) return undefined;
+    return [this.currentSession, ...this.retiredSessions].find(
+      (session) => session?.state === 'open' && session.hasLeaseCapacity && !this.isIdle(session, nowMs),
+    );
   }
 
   private isIdle(session: Session, nowMs: number): boolean {

@@ -101,7 +101,9 @@ export class EtcdContext {
     if (call.isCancelled) throw etcdErrors.cancelled;
     const leftMs = Math.ceil(call.deadlineMs - this.nowMs());
     if (leftMs <= 0) throw etcdErrors.timedOut;
-    return { principal: call.principal, timeoutMs: Math.min(leftMs, timeoutMsMax) };
+    const { name, tokenId, jwt, address } = call.principal;
+    const principal = { name, tokenId, jwt, address, connection: call.connection };
+    return { principal, timeoutMs: Math.min(leftMs, timeoutMsMax) };
   }
 
   /**

@@ -18,6 +18,8 @@ export interface CallOptions {
   readonly token?: string | undefined;
   /** The client's address, for the audit log and per-address limits. Empty for this machine. */
   readonly address?: string | undefined;
+  /** See `Principal.connection`. */
+  readonly connection?: Principal['connection'];
   /** The call's gRPC connection. A call without one counts as a connection while it runs. */
   readonly connectionSlots?: ConnectionSlots | undefined;
   /** The metadata `hasleader`: fail instead of waiting while the cluster has no leader. */
@@ -34,6 +36,7 @@ export class EtcdCall {
   principal: Principal;
   readonly token: string | undefined;
   readonly address: string;
+  readonly connection: Principal['connection'];
   readonly connectionSlots: ConnectionSlots | undefined;
   readonly requiresLeader: boolean;
   readonly deadlineMs: Millis;
@@ -50,15 +53,11 @@ export class EtcdCall {
     // Node joins repeated headers with commas. Like etcd, use the first: python-etcd3 sends its token twice.
     this.token = options.token?.split(',', 1)[0]?.trim();
     this.address = options.address ?? '';
+    this.connection = options.connection;
     this.connectionSlots = options.connectionSlots;
     this.requiresLeader = options.requiresLeader ?? false;
     this.deadlineMs = options.deadlineMs ?? Infinity;
     this.acceptsChunks = options.acceptsChunks ?? false;
-  }
-
-  /** Identifies the call's gRPC connection. */
-  get connection(): object | undefined {
-    return this.connectionSlots;
   }
 
   /** Aborted when the call is cancelled. It is created on first use, because most calls do not need it. */

@@ -4,11 +4,11 @@
 import type { EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } from '../../base/http.js';
-import { anonymousPrincipal, type Principal } from '../../server/api/caller.js';
+import { anonymousPrincipal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
 import { defaultTransportLimits } from '../../transport/limits.js';
-import type { Backend } from '../backend.js';
+import type { Backend, Principal } from '../backend.js';
 import { withAddress } from '../context.js';
 import { ResponseBudget } from '../response-budget.js';
 import { authenticate, hasCertificateOnly } from './authenticate.js';
@@ -117,13 +117,10 @@ async function serve(backend: Backend, queues: Queues, request: ApiRequest): Pro
   const isLimited = operationId === 'watch' || (backend.isAccessEnabled() === true && operationId !== 'keepLease');
   let release = isLimited ? backend.admitRequest(principal, method !== 'GET') : undefined;
   try {
-    const reply = await runRoute(
-      backend,
-      queues,
-      request,
-      match,
-      withAddress(backend, principal, clientAddress(request.remote)),
-    );
+    const reply = await runRoute(backend, queues, request, match, {
+      ...withAddress(backend, principal, clientAddress(request.remote)),
+      connection: request.remote,
+    });
     if (reply.stream === undefined || release === undefined) return reply;
     const stream = releaseOnStreamEnd(reply.stream, request.signal, release);
     release = undefined;

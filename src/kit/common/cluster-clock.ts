@@ -24,7 +24,8 @@ interface OffsetMeasurement {
   readonly leaderMs: number;
 }
 
-const clocksByClient = new WeakMap<Client, ClusterClock>();
+/** Keyed by the client's own clock, which a gateway's clients of one principal share. */
+const clocksByClient = new WeakMap<Client['clock'], ClusterClock>();
 
 export class ClusterClock {
   /** How many times a measurement has found that the leader's clock was set back. */
@@ -39,8 +40,8 @@ export class ClusterClock {
 
   /** Returns the one clock of a client. */
   static forClient(kv: Client): ClusterClock {
-    const clock = clocksByClient.get(kv) ?? new ClusterClock(kv);
-    clocksByClient.set(kv, clock);
+    const clock = clocksByClient.get(kv.clock) ?? new ClusterClock(kv);
+    clocksByClient.set(kv.clock, clock);
     return clock;
   }
 

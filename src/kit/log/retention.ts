@@ -19,14 +19,14 @@ const trimEventsMax = 5_000;
 const clockSkewMsMax = 60_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
-const trimmingPrefixesByClient = new WeakMap<Kvorum, Map<string, boolean>>();
+const trimmingPrefixesByClient = new WeakMap<Kvorum['clock'], Map<string, boolean>>();
 
 /** Trims the log in the background, until it is empty and unused or the client is closed. */
 export function startTrimming(store: LogStore): void {
   const { kv, keys, keepMs } = store;
   if (keepMs === undefined) return;
-  const logs = trimmingPrefixesByClient.get(kv) ?? new Map<string, boolean>();
-  trimmingPrefixesByClient.set(kv, logs);
+  const logs = trimmingPrefixesByClient.get(kv.clock) ?? new Map<string, boolean>();
+  trimmingPrefixesByClient.set(kv.clock, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
   if (!isRunning) void runTrimLoop(store, logs);

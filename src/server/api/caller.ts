@@ -5,9 +5,13 @@
 import { assert } from '../../base/assert.js';
 import type { Identity } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { leaseReserveRequests } from '../../base/scheduling/write-scheduler.js';
 import { identityUri } from '../../certificates/identity.js';
 import type { PrincipalName } from '../../kv/commands.js';
+import type { ClientFrame } from '../../wire/clients/requests.js';
 import type { ErrorResponse, ResponseFrame } from '../../wire/clients/responses.js';
+import { peekCommand } from '../../wire/commands/command-codec.js';
+import { isLeaseOperation } from '../../wire/commands/cost.js';
 
 export type { ResponseFrame };
 
@@ -88,6 +92,13 @@ export interface Caller {
   respond(frame: ResponseFrame): void;
 }
 
+/** Whether a caller with `count` pending requests may not add this one. Grants and renewals have a reserve. */
+export function isAtRequestLimit(count: number, requestsMax: number, frame: ClientFrame | undefined): boolean {
+  if (count < requestsMax) return false;
+  const isLease = frame?.kind === 'write' && isLeaseOperation(peekCommand(frame.command).kind);
+  return !isLease || count >= requestsMax + leaseReserveRequests;
+}
+
 /**
  * Counts one caller's pending requests and tracks which are cancelled. Only for requests that get exactly one
  * response.
@@ -107,8 +118,8 @@ export class PendingRequests {
   }
 
   /** Returns false, without counting the request, if the limit is reached. */
-  begin(): boolean {
-    if (this.waitingCount >= this.requestsMax) return false;
+  begin(frame?: ClientFrame): boolean {
+    if (isAtRequestLimit(this.waitingCount, this.requestsMax, frame)) return false;
     this.waitingCount++;
     return true;
   }

@@ -317,7 +317,7 @@ export class ClientConnections {
     const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
     const excess = this.options.rateLimiter?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
-    if (client.requests.begin()) {
+    if (client.requests.begin(frame)) {
       const mayLeave = client.wantsRelay || frame.kind === 'status';
       const caller = requester === undefined ? client : getDelegatedCaller(client, requester);
       if (!mayLeave || !this.options.tryRelay(caller, frame)) this.options.handleRequest(caller, frame);

@@ -8,6 +8,7 @@ import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/r
 import type { ErrorBoundary } from '../error-boundary.js';
 import {
   errorResponse,
+  isAtRequestLimit,
   isStorageFailure,
   type ResponseFrame,
   type Caller,
@@ -100,7 +101,7 @@ export class LocalCallers {
       return;
     }
     const link = this.linkFor(caller);
-    if (link.pendingRequests.size >= link.limits.requestsMax) {
+    if (isAtRequestLimit(link.pendingRequests.size, link.limits.requestsMax, frame)) {
       const message = `this caller has ${link.pendingRequests.size} pending requests, which is its limit; retry later`;
       caller.respond(errorResponse(requestId, 'OVERLOADED', message));
       return;

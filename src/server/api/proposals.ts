@@ -1,32 +1,23 @@
-// Tracks writes from arrival to apply: collects them during a tick, batches them into log entries, and
+// Tracks writes from arrival to apply: queues them by caller, batches them into log entries, and
 // matches results to callers. If another leader overwrites the entry, the write fails with `NOT_LEADER`. The
 // client retries with the same session header, so the write is still applied once.
 
 import { AscendingMap } from '../../base/ascending-map.js';
 import { assert } from '../../base/assert.js';
+import type { Clock, Millis } from '../../base/env.js';
+import { ScheduledWrite, WriteScheduler } from '../../base/scheduling/write-scheduler.js';
+import type { WindowSettings } from '../../base/scheduling/write-window.js';
 import type { LogIndex, Term } from '../../raft/types.js';
-import { createClientCommand, type ClientCommand, type CommandResult, type EntryTimes } from '../../kv/commands.js';
-import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
-import { principalTagBytes } from '../../wire/commands/principal.js';
-import { entryLimits } from '../../wire/limits.js';
-import { loggedName, type Caller } from './caller.js';
+import type { CommandResult, EntryTimes } from '../../kv/commands.js';
+import { isLeaseOperation, mayShed, writeCost } from '../../wire/commands/cost.js';
+import { loggedBytes, packEntries, withPrincipal, type EntryBatch, type PendingWrite } from './entry-batches.js';
+import type { WriteWaits } from './write-waits.js';
 
-/** A validated write, both encoded (for the log) and decoded (for this node's own apply). */
-export interface PendingWrite {
-  readonly caller: Caller;
-  readonly requestId: number;
-  readonly encodedCommand: Uint8Array;
-  /** If access control authorized the write, this has its principal and its authorization, which are logged. */
-  readonly command: ClientCommand;
-  /** The most that it can add to the data that the store quota limits. Default 0. */
-  readonly growthBytes?: number | undefined;
-}
+export type { PendingWrite };
 
-/** The writes of one entry. */
-export interface ProposalBatch {
-  readonly payload: Uint8Array;
-  readonly times: EntryTimes;
-  readonly writes: readonly PendingWrite[];
+export interface ProposalBatch extends EntryBatch {
+  /** The scheduler's record of each write. */
+  readonly scheduled: readonly ScheduledWrite<PendingWrite>[];
 }
 
 interface InFlightBatch {
@@ -39,36 +30,53 @@ export interface ProposalLimits {
   readonly pendingCommandBytesMax: number;
 }
 
-/** Follows the progress of writes, without affecting it. */
-export interface ProposalObserver {
-  onWriteQueued(bytes: number): void;
-  onCommitted(index: LogIndex): void;
+export interface ProposalsOptions {
+  readonly limits: ProposalLimits;
+  /** The Raft core rejects proposals beyond this. */
+  readonly uncommittedBytesMax: number;
+  /** The first format level at which commands carry their principal. */
+  readonly principalFormatLevel: number;
+  readonly clock: Pick<Clock, 'nowMs'>;
+  readonly waits: WriteWaits;
+  /** Responds with `OVERLOADED` to a write that was not proposed. */
+  refuse(write: PendingWrite, message: string): void;
+  onCommitted?(index: LogIndex): void;
 }
 
 /** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
 const proposalBytesMax = 2 * 1_048_576;
 
+/** It allows two round trips, because an entry may reach a follower that has just begun to sync the previous one. */
+export const proposalWindow: WindowSettings = {
+  costMin: 64 * 1_024,
+  costMax: 32 * 1_048_576,
+  roundTrips: 2,
+  delayMs: 20,
+};
+
+const queueFullMessage = 'this node has reached its limit of pending writes; send fewer at a time';
+const tooLateMessage =
+  'the leader has a backlog of writes, and this one could no longer finish within its timeout; send fewer at a time';
+
 export class Proposals {
-  private readonly limits: ProposalLimits;
-  private readonly principalFormatLevel: number;
-  private readonly observer: ProposalObserver | undefined;
-  private queuedWrites: PendingWrite[] = [];
+  private readonly options: ProposalsOptions;
+  private readonly scheduler: WriteScheduler<PendingWrite>;
+  /** All queued and in-flight writes, in the order of their arrival. */
+  private readonly pendingWrites = new AscendingMap<ScheduledWrite<PendingWrite>>();
   /** Keyed by log index. */
   private readonly inFlightByIndex = new AscendingMap<InFlightBatch>();
   /** Totals over all queued and in-flight writes, checked against the limits. */
-  private commandCount = 0;
   private commandBytes = 0;
   private growthBytes = 0;
 
-  /** `principalFormatLevel` is the first format level at which commands carry their principal. */
-  constructor(limits: ProposalLimits, principalFormatLevel: number, observer?: ProposalObserver) {
-    this.observer = observer;
-    this.limits = limits;
-    this.principalFormatLevel = principalFormatLevel;
+  constructor(options: ProposalsOptions) {
+    this.options = options;
+    const costMax = Math.min(proposalWindow.costMax, options.uncommittedBytesMax / 2);
+    this.scheduler = new WriteScheduler({ ...proposalWindow, costMax });
   }
 
   get pendingCommandCount(): number {
-    return this.commandCount;
+    return this.pendingWrites.size;
   }
 
   get pendingBytes(): number {
@@ -80,62 +88,67 @@ export class Proposals {
   }
 
   get hasQueuedWrites(): boolean {
-    return this.queuedWrites.length > 0;
+    return this.scheduler.hasQueuedWrites;
   }
 
-  /** Returns false, without queuing the write, if a limit is reached. */
+  /** Counts the pending writes that arrived after `afterMs`, and no later than `untilMs`. */
+  countArrivals(afterMs: Millis, untilMs: Millis): number {
+    if ((this.pendingWrites.first?.item.arrivedMs ?? Infinity) > untilMs) return 0;
+    return this.pendingWrites.values().filter(({ item }) => item.arrivedMs > afterMs && item.arrivedMs <= untilMs)
+      .length;
+  }
+
+  /** Returns whether the write was queued. At a limit, the newest writes of the largest caller are refused. */
   add(write: PendingWrite): boolean {
-    if (this.commandCount >= this.limits.pendingCommandsMax) return false;
-    if (this.commandCount > 0 && this.commandBytes + write.encodedCommand.length > this.limits.pendingCommandBytesMax)
+    const {
+      caller,
+      encodedCommand,
+      command: { operation },
+    } = write;
+    const cost = writeCost(operation, encodedCommand.length);
+    const scheduled = new ScheduledWrite(write, caller.principal.name, caller, cost, isLeaseOperation(operation.kind));
+    const hasRoom = (): boolean => this.hasRoomFor(encodedCommand.length);
+    if (!hasRoom() && !this.scheduler.makeRoom(scheduled, hasRoom, (excess) => this.refuse(excess, queueFullMessage))) {
+      this.options.refuse(write, queueFullMessage);
       return false;
-    this.commandCount++;
-    this.commandBytes += write.encodedCommand.length;
+    }
+    this.scheduler.add(scheduled);
+    this.pendingWrites.set(scheduled.arrivalNumber, scheduled);
+    this.commandBytes += encodedCommand.length;
     this.growthBytes += write.growthBytes ?? 0;
-    this.queuedWrites.push(write);
-    this.observer?.onWriteQueued(write.encodedCommand.length);
     return true;
   }
 
-  /**
-   * Packs up to `proposalBytesMax` of the queued writes into as few entries as possible, encoded for
-   * `formatLevel`. The rest stays queued.
-   */
+  /** Packs the writes that the window admits into entries for `formatLevel`. The rest stays queued. */
   takeBatches(formatLevel: number, stamp: () => EntryTimes): ProposalBatch[] {
-    const batches: ProposalBatch[] = [];
-    let writes: PendingWrite[] = [];
+    const { scheduler } = this;
+    const { clock, principalFormatLevel, waits } = this.options;
+    const nowMs = clock.nowMs();
+    const isOverloaded = scheduler.isOverloaded(nowMs);
+    const started: ScheduledWrite<PendingWrite>[] = [];
+    const taken: PendingWrite[] = [];
     let bytes = 0;
-    const close = (): void => {
-      if (writes.length === 0) return;
-      const times = stamp();
-      const isAuthorized = writes.some(hasAuthorization);
-      const payload = encodeEntryPayload(
-        times,
-        formatLevel,
-        writes.map((write) => write.encodedCommand),
-        isAuthorized || writes.some(hasPrincipal) ? writes.map((write) => write.command.principal) : undefined,
-        isAuthorized ? writes.map((write) => write.command.authorization) : undefined,
-      );
-      batches.push({ payload, times, writes });
-      writes = [];
-      bytes = 0;
-    };
-    const logsPrincipals = formatLevel >= this.principalFormatLevel;
-    let taken = 0;
-    let takenBytes = 0;
-    for (const queued of this.queuedWrites) {
-      const write = logsPrincipals ? withPrincipal(queued) : queued;
-      const writeBytes =
-        write.encodedCommand.length + principalTagBytes(write.command.principal, write.command.authorization);
-      takenBytes += writeBytes;
-      if (taken > 0 && takenBytes > proposalBytesMax) break;
-      taken++;
-      if (writes.length >= entryLimits.commandsMax || bytes + writeBytes > entryLimits.bytesMax) close();
-      writes.push(write);
-      bytes += writeBytes;
+    for (let next = scheduler.peek(); next !== undefined; next = scheduler.peek()) {
+      if (isOverloaded && this.shouldShed(next.item, nowMs)) {
+        this.refuse(next, tooLateMessage);
+        continue;
+      }
+      const write = formatLevel >= principalFormatLevel ? withPrincipal(next.item) : next.item;
+      bytes += loggedBytes(write);
+      if (taken.length > 0 && bytes > proposalBytesMax) break;
+      scheduler.start(next);
+      started.push(next);
+      taken.push(write);
+      if (isOverloaded) waits.recordInOverload(nowMs - write.arrivedMs, next.cost, next.user, write.caller, nowMs);
+      else waits.record(nowMs - write.arrivedMs);
     }
-    close();
-    this.queuedWrites = this.queuedWrites.slice(taken);
-    return batches;
+    scheduler.endBatch(nowMs);
+    return packEntries(taken, formatLevel, stamp).map(({ payload, times, writes }) => ({
+      payload,
+      times,
+      writes,
+      scheduled: started.splice(0, writes.length),
+    }));
   }
 
   /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
@@ -145,7 +158,7 @@ export class Proposals {
 
   /** The entries through `index` are committed, and wait to be applied. */
   onCommitted(index: LogIndex): void {
-    this.observer?.onCommitted(index);
+    this.options.onCommitted?.(index);
   }
 
   /** The batch of an entry that this node proposed, which saves decoding the entry. */
@@ -167,8 +180,11 @@ export class Proposals {
     const found = this.inFlightByIndex.get(index);
     if (found === undefined) return;
     this.inFlightByIndex.delete(index);
+    for (const scheduled of found.batch.scheduled) {
+      this.scheduler.recordCompletion(scheduled, this.options.clock);
+      this.release(scheduled);
+    }
     found.batch.writes.forEach((write, position) => {
-      this.release(write);
       respond(write, found.term === term ? results[position] : undefined);
     });
   }
@@ -176,57 +192,42 @@ export class Proposals {
   /** Releases writes that were rejected, or whose outcome this node will not learn. */
   drop(batches: readonly ProposalBatch[], respond: (write: PendingWrite) => void): void {
     for (const batch of batches) {
-      for (const write of batch.writes) {
-        this.release(write);
-        respond(write);
-      }
+      for (const scheduled of batch.scheduled) this.release(scheduled);
+      for (const write of batch.writes) respond(write);
     }
   }
 
   /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
   dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
-    const queued = this.queuedWrites;
-    this.queuedWrites = [];
-    const batches = this.inFlightByIndex.values().map((entry) => entry.batch);
     this.inFlightByIndex.clear();
-    for (const write of queued) {
-      this.release(write);
-      respond(write, false);
+    for (const scheduled of this.pendingWrites.values()) {
+      const { item, isInFlight } = scheduled;
+      this.release(scheduled);
+      respond(item, isInFlight);
     }
-    this.drop(batches, (write) => respond(write, true));
   }
 
-  private release(write: PendingWrite): void {
-    this.commandCount--;
-    this.commandBytes -= write.encodedCommand.length;
-    this.growthBytes -= write.growthBytes ?? 0;
-    assert(this.commandCount >= 0, 'a pending write was released twice');
-    assert(this.commandCount > 0 || this.commandBytes === 0, 'bytes are counted although no write is pending');
+  private hasRoomFor(bytes: number): boolean {
+    const { pendingCommandsMax, pendingCommandBytesMax } = this.options.limits;
+    const { size } = this.pendingWrites;
+    return size === 0 || (size < pendingCommandsMax && this.commandBytes + bytes <= pendingCommandBytesMax);
   }
-}
 
-/**
- * Attaches the caller's principal, so that the command equals what other members decode from the log. An
- * authorized command has it already, and an anonymous one has none.
- */
-function withPrincipal(write: PendingWrite): PendingWrite {
-  const { caller, requestId, encodedCommand, command, growthBytes } = write;
-  const { session, operation, guard, authorization } = command;
-  const principal = loggedName(caller.principal);
-  if (principal === undefined || authorization !== undefined) return write;
-  return {
-    caller,
-    requestId,
-    encodedCommand,
-    command: createClientCommand(session, operation, guard, principal),
-    growthBytes,
-  };
-}
+  private shouldShed({ caller, requestId, command, arrivedMs, timeoutMs }: PendingWrite, nowMs: Millis): boolean {
+    if (!mayShed(command.operation.kind, command.session.sequence)) return false;
+    return caller.isCancelled(requestId) || this.scheduler.isTooLate(arrivedMs + timeoutMs, timeoutMs, nowMs);
+  }
 
-function hasAuthorization({ command }: PendingWrite): boolean {
-  return command.authorization !== undefined;
-}
+  private refuse(scheduled: ScheduledWrite<PendingWrite>, message: string): void {
+    this.release(scheduled);
+    this.options.refuse(scheduled.item, message);
+  }
 
-function hasPrincipal({ command }: PendingWrite): boolean {
-  return command.principal !== undefined;
+  private release(scheduled: ScheduledWrite<PendingWrite>): void {
+    assert(this.pendingWrites.delete(scheduled.arrivalNumber), 'a pending write was released twice');
+    this.scheduler.remove(scheduled);
+    this.commandBytes -= scheduled.item.encodedCommand.length;
+    this.growthBytes -= scheduled.item.growthBytes ?? 0;
+    assert(this.pendingWrites.size > 0 || this.commandBytes === 0, 'bytes are counted although no write is pending');
+  }
 }

@@ -17,6 +17,7 @@ import { Requests, type RequestsOptions } from './requests.js';
 import { SessionLimiter } from './session-limiter.js';
 import { SlowRequests } from './slow-requests.js';
 import { StatusRequests } from './status-requests.js';
+import { WriteWaits } from './write-waits.js';
 
 export interface RequestServiceOptions extends Pick<RequestsOptions, 'handleMemberRequest' | 'login' | 'access'> {
   health(): NodeHealth;
@@ -27,6 +28,7 @@ export interface RequestServiceOptions extends Pick<RequestsOptions, 'handleMemb
 export interface RequestStats {
   readonly writeDurations: DurationHistogram | undefined;
   readonly readDurations: DurationHistogram | undefined;
+  readonly writeWaits: DurationHistogram;
   readonly failedWriteCounts: Readonly<Record<string, number>>;
 }
 
@@ -37,6 +39,7 @@ export class RequestService {
   private readonly replica: ReplicaHandle;
   private readonly statusRequests: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
+  private readonly writeWaits: WriteWaits;
   private readonly slowRequests: SlowRequests | undefined;
 
   constructor(
@@ -50,7 +53,16 @@ export class RequestService {
     const { requestClock, report } = env;
     const thresholdMs = config.limits.slowRequestMs === 0 ? Infinity : config.limits.slowRequestMs;
     if (requestClock !== undefined) this.slowRequests = new SlowRequests({ clock: requestClock, thresholdMs, report });
-    this.proposals = new Proposals(config.limits, formatSupport.commandLevels.principal, this.slowRequests);
+    this.writeWaits = new WriteWaits('leader', report);
+    this.proposals = new Proposals({
+      limits: config.limits,
+      uncommittedBytesMax: config.raft.uncommittedBytesMax,
+      principalFormatLevel: formatSupport.commandLevels.principal,
+      clock,
+      waits: this.writeWaits,
+      refuse: (write, message) => this.requests.failRejected(write, { code: 'OVERLOADED', message, outcome: 'none' }),
+      onCommitted: (index) => this.slowRequests?.onCommitted(index),
+    });
     this.reads = new Reads({
       access,
       stateMachine,
@@ -89,13 +101,18 @@ export class RequestService {
 
   get stats(): RequestStats {
     const { writeDurations, readDurations } = this.slowRequests ?? {};
-    return { writeDurations, readDurations, failedWriteCounts: this.requests.writeFailures.countsByReason };
+    return {
+      writeDurations,
+      readDurations,
+      writeWaits: this.writeWaits.durations,
+      failedWriteCounts: this.requests.writeFailures.countsByReason,
+    };
   }
 
   /** Called once per heartbeat interval. */
   onHeartbeat(): void {
     const nowMs = this.replica.context.env.clock.nowMs();
-    this.requests.writeFailures.countStalled(nowMs, this.proposals.pendingCommandCount);
+    this.requests.writeFailures.countStalled(nowMs, this.proposals);
   }
 
   /**
@@ -115,6 +132,7 @@ export class RequestService {
     this.proposals.onEntryApplied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
     this.formatUpgrade.onEntryApplied(index, term);
     this.slowRequests?.onEntryApplied(index);
+    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
   }
 
   onLogIdle(): void {
@@ -135,10 +153,11 @@ export class RequestService {
   private propose(): void {
     const { formatLevel, loop } = this.replica.context;
     const batches = this.proposals.takeBatches(formatLevel, () => this.replica.clusterClock.nextEntryTimes());
+    if (batches.length === 0) return;
     const proposals = batches.map(({ payload }) => ({ kind: 'command' as const, payload }));
     const result = loop.step({ kind: 'propose', proposals })?.proposalResult;
-    this.slowRequests?.onProposed(batches, result?.accepted === true ? result.firstIndex : undefined);
     if (result?.accepted === true) {
+      this.slowRequests?.onProposed(batches, result.firstIndex);
       this.proposals.onAppended(batches, result.term, result.firstIndex);
       return;
     }
@@ -147,6 +166,8 @@ export class RequestService {
         ? new KvorumError('OVERLOADED', 'uncommitted writes exceed raft.uncommittedBytesMax; send fewer at a time')
         : this.replica.notLeaderError();
     this.proposals.drop(batches, (write) => this.requests.failRejected(write, error));
+    // No sync will follow and trigger the next proposal.
+    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
   }
 
   private checkWrite(command: ClientCommand, caller: Caller): KvorumError | undefined {

@@ -87,11 +87,8 @@ const upgradesPerSecondMax = 4;
 /** How long a conflict response with a large value may wait in the heavy-read queue. */
 const conflictWaitMsMax = 5_000;
 
-/**
- * The timeout for a write that is authorized again because the access rules changed. The write's original
- * timeout is no longer known by then.
- */
-const reauthorizeTimeoutMs = 5_000;
+/** An overloaded node refuses many writes, so it does not create an error with a stack trace for each. */
+type Rejection = Pick<KvorumError, 'code' | 'message' | 'outcome'>;
 
 export class Requests {
   private readonly options: RequestsOptions;
@@ -140,7 +137,8 @@ export class Requests {
       // The access rules changed between this node's check and the write's position in the log, so authorize
       // the write again.
       const { caller, requestId, encodedCommand: command } = write;
-      this.options.access.request(caller, { kind: 'write', requestId, timeoutMs: reauthorizeTimeoutMs, command });
+      const timeoutMs = Math.max(1, Math.ceil(write.arrivedMs + write.timeoutMs - this.options.clock.nowMs()));
+      this.options.access.request(caller, { kind: 'write', requestId, timeoutMs, command });
       return;
     }
     if (result !== undefined) this.options.access.onWriteApplied(write.caller, write.command, result);
@@ -159,12 +157,12 @@ export class Requests {
     caller.respond(errorResponse(requestId, 'NOT_LEADER', message, outcome));
   }
 
-  /** Fails a write that the Raft core rejected. Nothing was appended. */
-  failRejected(write: PendingWrite, error: KvorumError): void {
+  /** Fails a write that the scheduler or the Raft core rejected. Nothing was appended. */
+  failRejected(write: PendingWrite, error: Rejection): void {
     this.reject(write.caller, write.requestId, error);
   }
 
-  private reject(caller: Caller, requestId: number, error: KvorumError): void {
+  private reject(caller: Caller, requestId: number, error: Rejection): void {
     if (error.code === 'NO_SPACE' || error.code === 'OVERLOADED') this.rejectedWriteCounts[error.code]++;
     this.writeFailures.onRejected(error.code);
     caller.respond(errorToResponse(requestId, error));
@@ -200,20 +198,10 @@ export class Requests {
       if (session.sequence === 1 && !usesSlot(session))
         this.options.sessionLimiter.admitSession(caller, session.sessionId);
       const growthBytes = this.options.growthBytesMax?.(command);
-      const first = !this.options.proposals.hasQueuedWrites;
-      if (
-        !this.options.proposals.add({
-          caller,
-          requestId: frame.requestId,
-          encodedCommand: frame.command,
-          command,
-          growthBytes,
-        })
-      ) {
-        throw new KvorumError('OVERLOADED', 'this node has reached its limit of pending writes; send fewer at a time');
-      }
-      this.writeFailures.onAccepted();
-      if (first) this.options.scheduleFlush();
+      const { requestId, command: encodedCommand, timeoutMs } = frame;
+      const arrivedMs = this.options.clock.nowMs();
+      const write = { caller, requestId, encodedCommand, command, growthBytes, arrivedMs, timeoutMs };
+      if (this.options.proposals.add(write)) this.options.scheduleFlush();
     } catch (error) {
       if (!KvorumError.is(error)) throw error;
       this.reject(caller, frame.requestId, error);
@@ -493,6 +481,6 @@ function invalidStepMessage(operation: ClientOperation, { count, path = '' }: Co
   return 'the generated sequential key already exists because it was written directly; nothing was changed';
 }
 
-function errorToResponse(requestId: number, { code, message, outcome }: KvorumError): ErrorResponse {
+function errorToResponse(requestId: number, { code, message, outcome }: Rejection): ErrorResponse {
   return errorResponse(requestId, code, message, outcome);
 }

@@ -20,17 +20,9 @@ export interface SlowRequestsOptions {
 interface TimedEntry {
   readonly index: LogIndex;
   readonly batch: ProposalBatch;
-  /** The arrival of its oldest write. */
-  readonly arrivedMs: Millis;
   readonly proposedMs: Millis;
   syncedMs: Millis | undefined;
   committedMs: Millis | undefined;
-}
-
-/** The arrival time of the writes from number `sequence` on. */
-interface WriteArrival {
-  readonly sequence: number;
-  readonly atMs: Millis;
 }
 
 /** The phases of a ReadIndex round. */
@@ -48,26 +40,16 @@ export interface TimedRead {
   readonly readIndexTimes: ReadIndexTimes | undefined;
 }
 
-/**
- * A backlog of writes is proposed in several parts, so the arrival time is sampled again after this many
- * queued bytes.
- */
-const arrivalSampleBytes = 65_536;
 /** Small gets of one round are served together, so only the first and then one in this many is timed. */
 const getsPerTimingSample = 64;
 
 export class SlowRequests {
-  /** Each write of an entry counts with the duration of the oldest. */
   readonly writeDurations = new DurationHistogram();
   /** A get that is not timed counts with the duration of the last read that was. */
   readonly readDurations = new DurationHistogram();
   private readonly options: SlowRequestsOptions;
-  /** Both lists are in order of arrival, and bounded by the limits on pending writes. */
-  private arrivals: WriteArrival[] = [];
+  /** In log order, and bounded by the limits on pending writes. */
   private entries: TimedEntry[] = [];
-  private queuedWriteCount = 0;
-  private dequeuedWriteCount = 0;
-  private bytesSinceSample = 0;
   private syncStartedMs: Millis | undefined;
   private lastSyncDurationMs: Millis = 0;
   private lastReadIndexTimes: ReadIndexTimes | undefined;
@@ -82,24 +64,13 @@ export class SlowRequests {
     return this.options.clock.nowMs();
   }
 
-  onWriteQueued(bytes: number): void {
-    if (this.queuedWriteCount === this.dequeuedWriteCount || this.bytesSinceSample >= arrivalSampleBytes) {
-      this.arrivals.push({ sequence: this.queuedWriteCount, atMs: this.nowMs() });
-      this.bytesSinceSample = 0;
-    }
-    this.queuedWriteCount++;
-    this.bytesSinceSample += bytes;
-  }
-
-  /** The batches became consecutive entries from `firstIndex`, or were rejected if that is `undefined`. */
-  onProposed(batches: readonly ProposalBatch[], firstIndex: LogIndex | undefined): void {
+  /** The batches became consecutive entries from `firstIndex`. */
+  onProposed(batches: readonly ProposalBatch[], firstIndex: LogIndex): void {
     const proposedMs = this.nowMs();
-    if (firstIndex !== undefined) this.syncStartedMs = proposedMs;
+    this.syncStartedMs = proposedMs;
     batches.forEach((batch, offset) => {
-      const arrivedMs = this.takeFirstArrivalMs(batch.writes.length) ?? proposedMs;
-      if (firstIndex === undefined) return;
       const index = firstIndex + offset;
-      this.entries.push({ index, batch, arrivedMs, proposedMs, syncedMs: undefined, committedMs: undefined });
+      this.entries.push({ index, batch, proposedMs, syncedMs: undefined, committedMs: undefined });
     });
   }
 
@@ -128,8 +99,6 @@ export class SlowRequests {
     const [oldest] = this.entries;
     if (oldest !== undefined) this.finishEntry(oldest, 'unknown');
     this.entries = [];
-    this.arrivals = [];
-    this.dequeuedWriteCount = this.queuedWriteCount;
   }
 
   /** `isSmallGet`: the read was a successful get that was served inline. */
@@ -160,13 +129,6 @@ export class SlowRequests {
     });
   }
 
-  /** Removes the next `count` writes from the queue, and returns the arrival time of the first. */
-  private takeFirstArrivalMs(count: number): Millis | undefined {
-    while ((this.arrivals[1]?.sequence ?? Infinity) <= this.dequeuedWriteCount) this.arrivals.shift();
-    this.dequeuedWriteCount += count;
-    return this.arrivals[0]?.atMs;
-  }
-
   /** Sets the time of a phase in the entries through `index` that lack it. Those are at the end of the list. */
   private recordStageTime(phase: 'syncedMs' | 'committedMs', index: LogIndex, nowMs: Millis): void {
     for (let position = this.entries.length - 1; position >= 0; position--) {
@@ -178,10 +140,11 @@ export class SlowRequests {
 
   private finishEntry(entry: TimedEntry, outcome: 'applied' | 'unknown'): void {
     const nowMs = this.nowMs();
-    const { batch, arrivedMs, proposedMs, committedMs = nowMs } = entry;
-    const [oldest] = batch.writes;
-    if (outcome === 'applied') this.writeDurations.add(nowMs - arrivedMs, batch.writes.length);
-    if (nowMs - arrivedMs < this.options.thresholdMs || oldest === undefined) return;
+    const { batch, proposedMs, committedMs = nowMs } = entry;
+    const oldest = batch.writes.reduce((a, b) => (b.arrivedMs < a.arrivedMs ? b : a));
+    const { arrivedMs } = oldest;
+    if (outcome === 'applied') for (const write of batch.writes) this.writeDurations.add(nowMs - write.arrivedMs);
+    if (nowMs - arrivedMs < this.options.thresholdMs) return;
     // Followers can commit an entry before the leader's own sync ends. The sync phase is then counted only up
     // to the commit.
     const syncedMs = Math.min(entry.syncedMs ?? nowMs, committedMs);

@@ -334,6 +334,17 @@ const logMessages = {
       `slow write: ${operation} took ${totalMs} ms (queue ${queueMs}, fsync ${fsyncMs}, replication ${replicationMs}, apply ${applyMs}); the last sync of this node took ${lastSyncMs} ms`,
     rateLimitKey: () => 'requests',
   },
+  writeBacklog: {
+    level: 'warn',
+    text: ({ queue, meanWaitMs, callers }) => {
+      const busiest = callers.map(
+        ({ principal, address, writes, percent }) =>
+          `${principal} at ${address || "a member's own machine"} (${percent}%, ${writes} writes)`,
+      );
+      return `writes wait for ${meanWaitMs} ms on average in the ${queue}'s queue; the busiest callers are ${busiest.join(', ')}`;
+    },
+    rateLimitKey: ({ queue }) => queue,
+  },
   slowRead: {
     level: 'warn',
     text: ({ operation, totalMs, queueMs, replicationMs, applyMs, executeMs }) =>

@@ -1,15 +1,19 @@
 // Relays callers' requests to another member, usually the leader, and returns the responses. It never retries:
 // a write keeps its client's session and sequence number, so the client's own retry is applied once.
 //
-// Invariant: a request that changes state fails with the outcome `none` only if it was never queued for sending.
+// Invariant: a request that changes state fails with the outcome `none` only if it never reached the outbox.
 
+import { assert } from '../../base/assert.js';
 import type { Clock, Entropy, Millis, NodeId, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
+import { ScheduledWrite, senderWindow, WriteScheduler } from '../../base/scheduling/write-scheduler.js';
 import { encodeClientMessages } from '../../wire/clients/request-codec.js';
 import type { PingRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import type { PongResponse } from '../../wire/clients/responses.js';
+import { peekCommand } from '../../wire/commands/command-codec.js';
+import { isLeaseOperation, mayShed, operationCost } from '../../wire/commands/cost.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
 import { errorResponse, type Caller, type ResponseFrame } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
@@ -41,17 +45,21 @@ const responseGraceMs = 250;
 const pingTimeoutMs = 2_000;
 
 interface PendingRelayedRequest {
+  /** The request's id on the link. The frame has the caller's id. */
+  readonly id: number;
   readonly peer: NodeId;
-  readonly kind: RelayedRequest['kind'];
-  /** The caller's id of the request. */
-  readonly requestId: number;
+  readonly caller: RelayedCaller;
+  readonly frame: RelayedRequest;
+  readonly isSheddable: boolean;
   readonly bytes: number;
   readonly deadlineMs: Millis;
   readonly respond: (response: RelayedResponse) => void;
 }
 
 export class RelaySender {
-  private readonly pendingById = new Map<number, PendingRelayedRequest>();
+  private readonly pendingById = new Map<number, ScheduledWrite<PendingRelayedRequest>>();
+  /** Holds only the writes. They all go to the leader, so one window is enough. */
+  private readonly scheduler = new WriteScheduler<PendingRelayedRequest>(senderWindow);
   private pendingBytes = 0;
   /** This tick's requests, by peer and caller. */
   private readonly batchesByPeer = new Map<NodeId, Map<RelayedCaller, RelayedRequest[]>>();
@@ -67,18 +75,16 @@ export class RelaySender {
 
   /** Calls `respond` exactly once, possibly before returning. */
   send(peer: NodeId, caller: RelayedCaller, frame: RelayedRequest, respond: PendingRelayedRequest['respond']): void {
-    const { kind, requestId } = frame;
-    const bytes = frameSizeBytes(frame);
-    const rejection = this.findRejection(peer, bytes);
-    if (rejection !== undefined) {
-      respond(errorResponse(requestId, rejection.code, rejection.message));
-      return;
-    }
-    const id = this.nextId();
-    const deadlineMs = this.options.clock.nowMs() + (kind === 'ping' ? pingTimeoutMs : frame.timeoutMs);
-    this.pendingById.set(id, { peer, kind, requestId, bytes, deadlineMs, respond });
+    const reason = this.unavailableReason(peer);
+    if (reason !== undefined) return respond(errorResponse(frame.requestId, 'UNAVAILABLE', reason));
+    const pending = this.createPending(peer, caller, frame, respond);
+    const { id, bytes } = pending.item;
+    if (!this.makeRoom(pending)) return respond(errorResponse(frame.requestId, 'OVERLOADED', this.limitMessage));
+    this.pendingById.set(id, pending);
     this.pendingBytes += bytes;
-    this.batchFor(peer, caller).push({ ...frame, requestId: id });
+    if (frame.kind === 'write') this.scheduler.add(pending);
+    else this.batchFor(peer, caller).push({ ...frame, requestId: id });
+    this.options.scheduleFlush();
     this.scheduleSweep();
   }
 
@@ -93,6 +99,7 @@ export class RelaySender {
   }
 
   flush(): void {
+    if (this.scheduler.hasQueuedWrites) this.batchWrites();
     if (this.batchesByPeer.size === 0) return;
     for (const [peer, byCaller] of this.batchesByPeer) {
       const outbox = this.outboxes.get(peer) ?? new RelayOutbox(peer, this.options.links, this.options.timers);
@@ -126,8 +133,9 @@ export class RelaySender {
       if (kind === 'hello' || kind === 'leader' || kind === 'streamData' || kind === 'streamEnd')
         throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a response`);
       const pending = this.pendingById.get(frame.requestId);
-      if (pending?.peer !== peer) continue;
-      this.finish(frame.requestId, pending, { ...frame, requestId: pending.requestId });
+      if (pending?.item.peer !== peer) continue;
+      if (kind !== 'error') this.scheduler.recordCompletion(pending, this.options.clock);
+      this.finish(pending, { ...frame, requestId: pending.item.frame.requestId });
     }
   }
 
@@ -146,22 +154,64 @@ export class RelaySender {
    */
   onLeaderChanged(leaderId: NodeId): void {
     const message = `the leader changed to node ${leaderId} after the request was forwarded`;
-    this.failMatching(({ peer, kind }) => peer !== leaderId && kind !== 'status', 'UNAVAILABLE', message);
+    this.failMatching(({ peer, frame }) => peer !== leaderId && frame.kind !== 'status', 'UNAVAILABLE', message);
   }
 
   closeAll(reason: string): void {
     this.failMatching(() => true, 'UNAVAILABLE', reason);
   }
 
-  private findRejection(peer: NodeId, bytes: number): { code: string; message: string } | undefined {
-    const reason = this.unavailableReason(peer);
-    if (reason !== undefined) return { code: 'UNAVAILABLE', message: reason };
+  private createPending(
+    peer: NodeId,
+    caller: RelayedCaller,
+    frame: RelayedRequest,
+    respond: PendingRelayedRequest['respond'],
+  ): ScheduledWrite<PendingRelayedRequest> {
+    const bytes = frameSizeBytes(frame);
+    const deadlineMs = this.options.clock.nowMs() + (frame.kind === 'ping' ? pingTimeoutMs : frame.timeoutMs);
+    const command = frame.kind === 'write' ? peekCommand(frame.command) : undefined;
+    const isSheddable = command !== undefined && mayShed(command.kind, command.sequence);
+    const request = { id: this.nextId(), peer, caller, frame, isSheddable, bytes, deadlineMs, respond };
+    return new ScheduledWrite(
+      request,
+      caller.principal.name,
+      caller,
+      bytes + operationCost,
+      isLeaseOperation(command?.kind),
+    );
+  }
+
+  private makeRoom(pending: ScheduledWrite<PendingRelayedRequest>): boolean {
     const { requestsMax, bytesMax } = relaySenderLimits;
-    // Requests that have already failed may still be queued.
-    const heldBytes = Math.max(this.pendingBytes, this.outboxes.get(peer)?.queuedBytes ?? 0);
-    if (this.pendingById.size < requestsMax && heldBytes + bytes <= bytesMax) return undefined;
-    const message = `node ${this.options.nodeId} has reached its limit of ${requestsMax} forwarded requests or ${bytesMax} bytes; send fewer at a time`;
-    return { code: 'OVERLOADED', message };
+    const { peer, bytes } = pending.item;
+    // Requests that have already failed may still be in the outbox of a stalled link.
+    if ((this.outboxes.get(peer)?.queuedBytes ?? 0) + bytes > bytesMax) return false;
+    const hasRoom = (): boolean => this.pendingById.size < requestsMax && this.pendingBytes + bytes <= bytesMax;
+    return this.scheduler.makeRoom(pending, hasRoom, (excess) => this.fail(excess, 'OVERLOADED', this.limitMessage));
+  }
+
+  private get limitMessage(): string {
+    const { requestsMax, bytesMax } = relaySenderLimits;
+    return `node ${this.options.nodeId} has reached its limit of ${requestsMax} forwarded requests or ${bytesMax} bytes; send fewer at a time`;
+  }
+
+  /** Moves the writes that the window admits into this tick's batches, with the time that they have left. */
+  private batchWrites(): void {
+    const { scheduler } = this;
+    const nowMs = this.options.clock.nowMs();
+    for (let next = scheduler.peek(); next !== undefined; next = scheduler.peek()) {
+      const { id, peer, caller, frame, isSheddable, deadlineMs } = next.item;
+      assert(frame.kind === 'write', 'the relay has scheduled a request that is not a write');
+      if (isSheddable && scheduler.isTooLate(deadlineMs, frame.timeoutMs, nowMs)) {
+        const message = `node ${this.options.nodeId} has a backlog of forwarded writes, and this one could no longer finish within its timeout; send fewer at a time`;
+        this.fail(next, 'OVERLOADED', message);
+        continue;
+      }
+      scheduler.start(next);
+      const timeoutMs = Math.max(1, Math.round(deadlineMs - nowMs));
+      this.batchFor(peer, caller).push({ ...frame, requestId: id, timeoutMs });
+    }
+    scheduler.endBatch(nowMs);
   }
 
   /** Ids start at random, so that a response meant for an earlier process of this node matches no request. */
@@ -171,7 +221,6 @@ export class RelaySender {
   }
 
   private batchFor(peer: NodeId, caller: RelayedCaller): RelayedRequest[] {
-    if (this.batchesByPeer.size === 0) this.options.scheduleFlush();
     const byCaller = this.batchesByPeer.get(peer) ?? new Map<RelayedCaller, RelayedRequest[]>();
     this.batchesByPeer.set(peer, byCaller);
     const frames = byCaller.get(caller) ?? [];
@@ -180,17 +229,22 @@ export class RelaySender {
   }
 
   private failMatching(matches: (pending: PendingRelayedRequest) => boolean, code: string, message: string): void {
-    for (const [id, pending] of this.pendingById) {
-      if (!matches(pending)) continue;
-      const outcome = isMutation(pending.kind) ? 'unknown' : 'none';
-      this.finish(id, pending, errorResponse(pending.requestId, code, message, outcome));
-    }
+    for (const pending of this.pendingById.values()) if (matches(pending.item)) this.fail(pending, code, message);
   }
 
-  private finish(id: number, pending: PendingRelayedRequest, response: RelayedResponse): void {
+  private fail(pending: ScheduledWrite<PendingRelayedRequest>, code: string, message: string): void {
+    const { kind, requestId } = pending.item.frame;
+    const mayHaveEffect = kind === 'write' ? pending.isInFlight : isMutation(kind);
+    this.finish(pending, errorResponse(requestId, code, message, mayHaveEffect ? 'unknown' : 'none'));
+  }
+
+  private finish(pending: ScheduledWrite<PendingRelayedRequest>, response: RelayedResponse): void {
+    const { id, bytes, respond } = pending.item;
     this.pendingById.delete(id);
-    this.pendingBytes -= pending.bytes;
-    pending.respond(response);
+    this.pendingBytes -= bytes;
+    this.scheduler.remove(pending);
+    if (this.scheduler.hasQueuedWrites) this.options.scheduleFlush();
+    respond(response);
   }
 
   private scheduleSweep(): void {

@@ -254,6 +254,15 @@ export function checkCommand(
   return kind;
 }
 
+/** Reads what a scheduler needs from a client command without validating it. A malformed one may have no kind. */
+export function peekCommand(encoded: Uint8Array): { kind: ClientOperation['kind'] | undefined; sequence: number } {
+  const bytes = asBuffer(encoded);
+  const isGuarded = hasGuard(bytes, 0);
+  if (bytes.length <= operationFieldOffset + (isGuarded ? guardBytes : 0)) return { kind: undefined, sequence: 0 };
+  const numberAt = isGuarded ? guardEnd(bytes, operationFieldOffset) : operationFieldOffset;
+  return { kind: operationKinds[bytes[numberAt] ?? -1], sequence: readUint(bytes, sequenceOffset) };
+}
+
 /** Whether the validated command at `at` is a client command. */
 export function isClientCommand(bytes: Buffer, at: number): boolean {
   return bytes[at] === clientCommandCode || bytes[at] === guardedCommandCode || hasSessionSlot(bytes, at);

@@ -207,6 +207,7 @@ export class GrpcServer {
       principal,
       token: head.get('token') ?? head.get('authorization'),
       address,
+      connection: client.socket.remote,
       connectionSlots: slots,
       requiresLeader: head.get('hasleader') === 'true',
       deadlineMs: this.options.clock.nowMs() + parseTimeout(head.get('grpc-timeout')),

@@ -87,6 +87,7 @@ export class JsonGateway {
       principal: toPrincipal(request.identity),
       token: header('grpc-metadata-token') ?? header('authorization'),
       address: clientAddress(request.remote),
+      connection: request.remote,
       requiresLeader: header('grpc-metadata-hasleader') === 'true',
       deadlineMs: this.backend.env.clock.nowMs() + parseTimeout(header('grpc-timeout')),
     });

@@ -102,12 +102,7 @@ export class KeepAliveBatcher {
       .then(() => {
         if (this.batchesByPrincipal.get(name)?.indexByLeaseId === indexByLeaseId) this.batchesByPrincipal.delete(name);
         const operation = { kind: 'keepLeases', leaseIds: [...indexByLeaseId.keys()] } as const;
-        // Urgent, because callers share one write queue, and one caller's backlog of writes must not let
-        // another's lease expire.
-        return backend.execute(
-          { kind: 'write', operation, isUrgent: true },
-          { principal, timeoutMs: backendTimeoutMs },
-        );
+        return backend.execute({ kind: 'write', operation }, { principal, timeoutMs: backendTimeoutMs });
       })
       .catch((error: unknown) => {
         const status = toEtcdError(error);

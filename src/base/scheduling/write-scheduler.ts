@@ -1,0 +1,185 @@
+// Decides which write goes to the next stage, and when. The client engine, the relay and the leader each have one
+// scheduler, and bound its size themselves. README.md describes the whole path.
+
+import { assertDefined } from '../assert.js';
+import type { Clock, Millis } from '../env.js';
+import { Lane, type LaneEntry, type WriteShare } from './lane.js';
+import { WriteWindow, type WindowSample, type WindowSettings } from './write-window.js';
+
+/** The cost of grants and renewals that may be in flight in addition to the window. */
+export const leaseShareCost = 512 * 1_024;
+/** The cost of grants and renewals that may be queued although the owner's limits are reached. */
+export const leaseReserveCost = 4 * 1_048_576;
+/** The grants and renewals that are accepted beyond a limit on the requests of one connection or session. */
+export const leaseReserveRequests = 1_024;
+
+/** A backlog counts as an overload for this long after it was last seen, plus the latency of a write. */
+const overloadMemoryMs = 1_000;
+
+/** The window of a stage that sends to the leader. It is wider than the leader's, so that the leader is never idle. */
+export const senderWindow: WindowSettings = {
+  costMin: 256 * 1_024,
+  costMax: 32 * 1_048_576,
+  roundTrips: 3,
+  delayMs: 50,
+};
+
+/** A write and its state in a scheduler. */
+export class ScheduledWrite<Item> implements WriteShare {
+  readonly item: Item;
+  readonly user: string;
+  readonly caller: unknown;
+  readonly cost: number;
+  /** It grants or renews leases. */
+  readonly isLease: boolean;
+  arrivalNumber = 0;
+  /** Set while the write is queued. */
+  entry: LaneEntry<ScheduledWrite<Item>> | undefined = undefined;
+  isInFlight = false;
+  /** Set if the write is timed. The owner clears it for a retry, whose latency says nothing about the window. */
+  sample: WindowSample | undefined = undefined;
+
+  constructor(item: Item, user: string, caller: unknown, cost: number, isLease: boolean) {
+    this.item = item;
+    this.user = user;
+    this.caller = caller;
+    this.cost = cost;
+    this.isLease = isLease;
+  }
+}
+
+export class WriteScheduler<Item> {
+  readonly window: WriteWindow;
+  private readonly windowCostMin: number;
+  private readonly leaseLane = new Lane<ScheduledWrite<Item>>();
+  private readonly ordinaryLane = new Lane<ScheduledWrite<Item>>();
+  private leaseCostInFlight = 0;
+  private ordinaryCostInFlight = 0;
+  private arrivalCount = 0;
+  private lastStarted: ScheduledWrite<Item> | undefined;
+  private hasBacklog = false;
+  private overloadedUntilMs = -Infinity;
+
+  constructor(settings: WindowSettings) {
+    this.window = new WriteWindow(settings);
+    this.windowCostMin = Math.min(settings.costMin, settings.costMax);
+  }
+
+  get hasQueuedWrites(): boolean {
+    return this.leaseLane.cost + this.ordinaryLane.cost > 0;
+  }
+
+  /** Whether the next stage responds, but takes writes more slowly than they arrive. An outage is not an overload. */
+  isOverloaded(nowMs: Millis): boolean {
+    return nowMs < this.overloadedUntilMs;
+  }
+
+  /**
+   * The time that a write must have left to be worth sending. At the front of a long queue, every write is close to its
+   * deadline, so without a margin most of the capacity would go to writes that finish just too late.
+   */
+  timeNeededMs(timeoutMs: Millis): Millis {
+    const { usualLatencyMs, highLatencyMs } = this.window;
+    return Math.max(usualLatencyMs, Math.min(highLatencyMs, timeoutMs / 2));
+  }
+
+  /** Whether an overload has left a write too little of its time. */
+  isTooLate(deadlineMs: Millis, timeoutMs: Millis, nowMs: Millis): boolean {
+    return this.isOverloaded(nowMs) && deadlineMs - nowMs < this.timeNeededMs(timeoutMs);
+  }
+
+  /**
+   * Decides about an arrival at the owner's limits, and returns whether it may be added. It passes the newest writes of
+   * larger callers to `refuse`, which must remove them, until there is room.
+   */
+  makeRoom(
+    arrival: ScheduledWrite<Item>,
+    hasRoom: () => boolean,
+    refuse: (write: ScheduledWrite<Item>) => void,
+  ): boolean {
+    const { leaseLane, ordinaryLane } = this;
+    const areLeasesInExcess = arrival.isLease || leaseLane.cost > Math.max(leaseReserveCost, ordinaryLane.cost);
+    while (!hasRoom()) {
+      if (arrival.isLease && leaseLane.cost + arrival.cost <= leaseReserveCost) return true;
+      const excess = (areLeasesInExcess ? leaseLane : ordinaryLane).findExcess(arrival);
+      if (excess === undefined) return false;
+      refuse(excess);
+    }
+    return true;
+  }
+
+  add(write: ScheduledWrite<Item>): void {
+    write.arrivalNumber = ++this.arrivalCount;
+    write.entry = this.laneOf(write).add(write);
+  }
+
+  /** The write that may be sent now. The owner passes it to `start` or `remove`, or leaves it queued. */
+  peek(): ScheduledWrite<Item> | undefined {
+    const write = this.nextLane()?.peek();
+    if (write === undefined || write.isLease) return write;
+    // A client may send a put right after the grant of its lease. The grant then takes the put's turn.
+    const lease = this.leaseLane.oldestOf(write);
+    return lease !== undefined && lease.arrivalNumber < write.arrivalNumber ? lease : write;
+  }
+
+  /** Records that the write which `peek` has just returned is sent. */
+  start(write: ScheduledWrite<Item>): void {
+    assertDefined(this.nextLane(), 'the lane whose turn it is').endTurn(write.cost);
+    this.remove(write);
+    write.isInFlight = true;
+    this.addInFlight(write, write.cost);
+    this.lastStarted = write;
+  }
+
+  /** Called when the owner has sent all that it can. The last write of each batch is timed. */
+  endBatch(nowMs: Millis): void {
+    const { lastStarted, windowCost, windowCostMin } = this;
+    this.hasBacklog = this.hasQueuedWrites && windowCost >= windowCostMin;
+    if (lastStarted === undefined) return;
+    this.lastStarted = undefined;
+    const cost = this.leaseCostInFlight + this.ordinaryCostInFlight;
+    lastStarted.sample = { sentAtMs: nowMs, cost, isLight: windowCost - lastStarted.cost < windowCostMin };
+  }
+
+  /** Called before `remove` for a write that the cluster has applied. */
+  recordCompletion({ sample }: ScheduledWrite<Item>, clock: Pick<Clock, 'nowMs'>): void {
+    if (sample === undefined) return;
+    const nowMs = clock.nowMs();
+    this.window.onCompleted(sample, nowMs);
+    this.noteResponse(nowMs);
+  }
+
+  /** Records that the next stage has applied a write, or refused it for its load. */
+  noteResponse(nowMs: Millis): void {
+    if (this.hasBacklog) this.overloadedUntilMs = nowMs + overloadMemoryMs + this.window.usualLatencyMs;
+  }
+
+  /** Removes a write that is queued or in flight, and ignores any other. */
+  remove(write: ScheduledWrite<Item>): void {
+    if (write.entry !== undefined) this.laneOf(write).remove(write.entry);
+    else if (write.isInFlight) this.addInFlight(write, -write.cost);
+    write.entry = write.sample = undefined;
+    write.isInFlight = false;
+  }
+
+  /** The cost in flight that counts against the window. */
+  private get windowCost(): number {
+    return this.ordinaryCostInFlight + Math.max(0, this.leaseCostInFlight - leaseShareCost);
+  }
+
+  /** Beyond their own share, grants and renewals use only the part of the window that no other write needs. */
+  private nextLane(): Lane<ScheduledWrite<Item>> | undefined {
+    if (this.leaseLane.cost > 0 && this.leaseCostInFlight < leaseShareCost) return this.leaseLane;
+    if (this.windowCost >= this.window.limit) return undefined;
+    return this.ordinaryLane.cost > 0 ? this.ordinaryLane : this.leaseLane;
+  }
+
+  private laneOf({ isLease }: ScheduledWrite<Item>): Lane<ScheduledWrite<Item>> {
+    return isLease ? this.leaseLane : this.ordinaryLane;
+  }
+
+  private addInFlight({ isLease }: ScheduledWrite<Item>, cost: number): void {
+    if (isLease) this.leaseCostInFlight += cost;
+    else this.ordinaryCostInFlight += cost;
+  }
+}
