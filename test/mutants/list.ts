@@ -20,6 +20,7 @@ import { restartMutants } from './restarts.js';
 import { diskMutants } from './disks.js';
 import { priorityMutants } from './priorities.js';
 import { availabilityMutants } from './availability.js';
+import { sharingMutants } from './sharing.js';
 import { slowDiskMutants } from './slow-disks.js';
 import { electionMutants } from './elections.js';
 import { etcdMigrationMutants } from './etcd-migration.js';
@@ -112,6 +113,7 @@ export const mutants: readonly Mutant[] = [
   ...memberCommandMutants,
   ...restoreMutants,
   ...scrubMutants,
+  ...sharingMutants,
   ...slowDiskMutants,
   ...availabilityMutants,
   ...priorityMutants,

@@ -199,4 +199,6 @@ export interface AvailabilityGoal {
   readonly electionsMax: number;
   /** The longest allowed time without an acknowledged write. */
   readonly silenceMsMax: number;
+  /** If set, each request of the first client must succeed within this time, and no leaseholder may lose a lease. */
+  readonly quietWaitMsMax?: number;
 }

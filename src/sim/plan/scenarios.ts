@@ -9,6 +9,7 @@ import { forceLeaderFaults } from './compound-faults.js';
 import { membershipChurn } from './scenarios/churn.js';
 import { lostCommittedEntries, divergedStateMachines } from './scenarios/divergence.js';
 import type { Knobs, Plan, PlannedOperation } from './plan.js';
+import { bulkWritersBesideLocks } from './scenarios/sharing.js';
 import { highLatency, slowDisks, cpuStarvation, leaderKilledWhileStalled } from './scenarios/slowness.js';
 import { failoversBetweenRegions } from './scenarios/regions.js';
 import { faultsUnderVerdicts } from './scenarios/verdicts.js';
@@ -48,6 +49,7 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   otherStates: [1, divergedStateMachines],
   churn: [8, membershipChurn],
   verdicts: [2, faultsUnderVerdicts],
+  sharing: [1, bulkWritersBesideLocks],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);

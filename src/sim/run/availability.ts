@@ -13,6 +13,9 @@ export interface AvailabilityOptions {
   readonly history: History;
   readonly goal: AvailabilityGoal;
   readonly untilMs: number;
+  /** The client to which `quietWaitMsMax` applies. */
+  readonly quietClient: string | undefined;
+  lostLeaseCount(): number;
   /** The number of terms that have had a leader. */
   electionCount(): number;
 }
@@ -40,10 +43,25 @@ export class AvailabilityChecker {
       const message = `${elections} elections from ${fromMs} to ${untilMs} ms, but the faults justify at most ${electionsMax}`;
       violations.add('steadiness', 'cluster', message);
     }
+    if (goal.quietWaitMsMax !== undefined) this.verifySharing(goal.quietWaitMsMax);
     const { fromUs, lengthMs } = this.findLongestWriteGap();
     if (lengthMs <= goal.silenceMsMax) return;
     const message = `no write was acknowledged for ${Math.floor(lengthMs)} ms from ${fromUs / 1_000} ms on`;
     violations.add('steadiness', 'cluster', message);
+  }
+
+  private verifySharing(waitMsMax: number): void {
+    const { violations, history, goal, untilMs, quietClient } = this.options;
+    const lostCount = this.options.lostLeaseCount();
+    if (lostCount > 0) violations.add('steadiness', 'cluster', `${lostCount} leases were lost in a healthy cluster`);
+    for (const { client, calledUs, returnedUs = untilMs * 1_000, result } of history.operations) {
+      if (client !== quietClient || calledUs < goal.fromMs * 1_000) continue;
+      const waitMs = Math.floor((returnedUs - calledUs) / 1_000);
+      if (waitMs <= waitMsMax && result?.kind !== 'failed') continue;
+      const end = result?.kind === 'failed' ? `, and failed with ${result.code}` : '';
+      violations.add('steadiness', client, `the request at ${calledUs / 1_000} ms waited for ${waitMs} ms${end}`);
+      return;
+    }
   }
 
   /** The longest time without an acknowledged write. */

@@ -113,6 +113,8 @@ class Simulation {
         violations,
         history: this.history,
         goal: plan.steady,
+        quietClient: plan.clients[0]?.name,
+        lostLeaseCount: () => world.coverageCounts.get('lease lost') ?? 0,
         untilMs: plan.safetyMs,
         electionCount: () => world.checkers.electionChecker.electionCount,
       });
