@@ -2,15 +2,15 @@
 // tree's load generator, so builds of any age are measured the same way.
 
 import { execFileSync } from 'node:child_process';
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { assertDefined } from '../src/base/assert.js';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
-import { findFreePorts } from '../src/local/local-cluster.js';
 import type * as library from '../src/client/index.js';
-import { onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
+import { onCleanup, temporaryDirectory } from '../test/e2e/processes.js';
 import { waitTimeoutMs, until } from '../test/waiting.js';
+import { startDistantKvorum } from './distant-systems.js';
 import { connectionCount, loadedFromHere, type System } from './systems.js';
 
 /** Checks out a commit into its own directory and builds it. */
@@ -35,25 +35,23 @@ export interface Build {
 }
 
 /** Starts three nodes from the built tree in `build`. */
-export async function startBuild(build: string): Promise<Build> {
-  const directory = temporaryDirectory();
-  const members = (await findFreePorts(3)).map((port, at) => ({
-    id: `n${at + 1}`,
-    address: `127.0.0.1:${port}`,
-  }));
-  const file = join(directory, 'cluster.json');
-  writeFileSync(file, JSON.stringify({ members }));
-  const processes = members.map(({ id }) => {
-    const flags = ['--cluster', file, '--node', id, '--data-dir', join(directory, id), '--log-level', 'error'];
-    const { child } = startProgram(process.execPath, [resolve(build, 'bin/kvorum.js'), 'start', ...flags]);
-    return { id, pid: child.pid ?? 0 };
-  });
-  const path = pathToFileURL(resolve(build, 'dist/client/index.js'));
-  const { connect } = (await import(path.href)) as typeof library;
-  const options = { endpoints: members.map(({ address }) => address), timeoutMs: waitTimeoutMs };
+export async function startBuild(build: string, roundTripMs = 0): Promise<Build> {
+  const { addresses, processes } = await startDistantKvorum(build, build, roundTripMs);
+  const connections = await connectBuild(build, addresses, roundTripMs > 0);
+  const client = assertDefined(connections[0], 'the first connection');
+  return { open: loadedFromHere(connections, processes), processes, endpoints: [...addresses], client };
+}
+
+/** Connects clients of the built tree in `build`. With `avoidsProxies`, they do not dial the members' own addresses. */
+export async function connectBuild(
+  build: string,
+  endpoints: readonly string[],
+  avoidsProxies = true,
+): Promise<library.KvorumClient[]> {
+  const { connect } = (await import(pathToFileURL(resolve(build, 'dist/client/index.js')).href)) as typeof library;
+  const options = { endpoints, timeoutMs: waitTimeoutMs, ...(avoidsProxies ? { endpointsOnly: true } : {}) };
   const connections = await Promise.all(Array.from({ length: connectionCount }, () => connect(options)));
   for (const client of connections) onCleanup(() => client.close());
-  const client = assertDefined(connections[0], 'the first connection');
-  await until(() => client.put('ready', ''), `the cluster of ${build} to serve`);
-  return { open: loadedFromHere(connections, processes), processes, endpoints: options.endpoints, client };
+  await until(() => connections[0]?.put('ready', ''), `the cluster of ${build} to serve`);
+  return connections;
 }

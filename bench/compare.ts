@@ -1,8 +1,9 @@
 // npm run bench:run -- compare: measures the cost of a change. Alternates load between a cluster of an
-// earlier commit and one of this tree, and compares their CPU time per request and median latency. It also
+// earlier commit and one of this tree, and compares their CPU time per request, median latency and rate. It also
 // compares the earlier commit with itself: differences within that range are noise or warm-up.
 //
 //   npm run bench:run -- compare [COMMIT | DIRECTORY] [--rounds 5] [--total 100000] [--clients 64,1000] [--keep]
+//     [--operations put,get] [--round-trip-ms 0] [--seconds 5]
 //
 // A directory must hold a built tree, and saves the time to check out and build a commit.
 //
@@ -29,6 +30,9 @@ const { values, positionals } = parseArgs({
     rounds: { type: 'string', default: '5' },
     total: { type: 'string', default: '100000' },
     clients: { type: 'string', default: '64,1000' },
+    operations: { type: 'string', default: 'put,get' },
+    'round-trip-ms': { type: 'string', default: '0' },
+    seconds: { type: 'string', default: '5' },
     keep: { type: 'boolean', default: false },
   },
 });
@@ -36,11 +40,12 @@ const rounds = integerParser(1, 100)(values.rounds);
 /** The number of requests per run, and of keys. */
 const total = integerParser(1)(values.total);
 /** A run with few clients stops at this limit before reaching `total`. */
-const runSecondsMax = 5;
+const runSecondsMax = integerParser(1, 600)(values.seconds);
 const baselinePath = new URL('baseline.json', import.meta.url);
 
 const shape = { valueBytes: 256, distribution: 'sequential' } as const;
-const workloads = (['put', 'get'] as const).flatMap((operation) =>
+const operations = (['put', 'get'] as const).filter((name) => values.operations.split(',').includes(name));
+const workloads = operations.flatMap((operation) =>
   integerListParser(1, 100_000)(values.clients).map((clients): Workload => ({ ...shape, operation, clients })),
 );
 
@@ -49,7 +54,7 @@ const nameOf = ({ operation, clients }: Workload): string =>
 
 /** Starts a cluster, writes all keys and runs each workload once, because JIT warm-up is slow. */
 async function prepared(build: string): Promise<Measure> {
-  const { open } = await startBuild(build);
+  const { open } = await startBuild(build, integerParser(0, 1_000)(values['round-trip-ms']));
   await open({ ...shape, operation: 'put', clients: 256 }, total).run({ operationsMax: total });
   const measure: Measure = (workload) => open(workload, total).run({ operationsMax: total, seconds: runSecondsMax });
   for (const workload of workloads) await measure(workload);
@@ -83,10 +88,11 @@ async function compare(commit: string): Promise<string[]> {
       return compareRunByRun(before.map(of), now.map(of));
     };
     const p50 = median(beside('p50Ms').ratios).toFixed(2);
-    rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50]);
+    const rate = median(beside('operationsPerSecond').ratios).toFixed(2);
+    rows.push([nameOf(workload), ...cells(beside('processorMicroseconds')), p50, rate]);
   }
   const head = ['processor time per request', 'this tree', 'from', 'to', `${commit} with itself, from`, 'to'];
-  return alignColumns([[...head, 'p50'], ...rows], [1, 2, 3, 4, 5, 6]);
+  return alignColumns([[...head, 'p50', 'rate'], ...rows], [1, 2, 3, 4, 5, 6, 7]);
 }
 
 function cells({ ratios, own }: BaselineComparison): string[] {

@@ -14,11 +14,11 @@ const memberIds = ['n1', 'n2', 'n3'];
 const addressOf = (port: number): string => `127.0.0.1:${port}`;
 
 /** The addresses at which the members reach these ports. */
-function startProxies(ports: readonly number[], roundTripMs: number): Promise<string[]> {
+function startProxies(ports: readonly number[], roundTripMs: number, bytesPerSecond?: number): Promise<string[]> {
   return Promise.all(
     ports.map(async (port) => {
-      if (roundTripMs === 0) return addressOf(port);
-      const proxy = await startDelayingProxy(port, { roundTripMs });
+      if (roundTripMs === 0 && bytesPerSecond === undefined) return addressOf(port);
+      const proxy = await startDelayingProxy(port, { roundTripMs, bytesPerSecond });
       onCleanup(() => proxy.close());
       return proxy.address;
     }),
@@ -41,11 +41,16 @@ function startSystem(name: string, addresses: string[], program: string, argsOf:
 }
 
 /** `build` is a built tree of any release. */
-export async function startDistantKvorum(name: string, build: string, roundTripMs: number): Promise<System> {
+export async function startDistantKvorum(
+  name: string,
+  build: string,
+  roundTripMs: number,
+  bytesPerSecond?: number,
+): Promise<System> {
   const directory = temporaryDirectory();
   const ports = await findFreePorts(memberIds.length);
   const addresses = ports.map(addressOf);
-  const peerAddresses = await startProxies(ports, roundTripMs);
+  const peerAddresses = await startProxies(ports, roundTripMs, bytesPerSecond);
   const file = join(directory, 'cluster.json');
   writeFileSync(file, JSON.stringify({ members: memberIds.map((id, at) => ({ id, address: peerAddresses[at] })) }));
   return startSystem(name, addresses, process.execPath, (at) => [

@@ -28,6 +28,7 @@ const benchmarks = new Map([
   ['mirror', 'the lag of a mirror cluster'],
   ['operations', 'joining, replacing, compacting, scrubbing and backing up under load'],
   ['orders', 'simultaneous transactions on one key, compared with the same ones in sequence'],
+  ['overload', 'the puts that complete in time at two and five times the capacity'],
   ['peers', 'throughput compared with etcd, ZooKeeper, NATS KV or Redis'],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],
