@@ -141,6 +141,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     files: [
       'src/base/assert.ts',
       'src/base/escapes.ts',
+      'src/base/failure-tolerance.ts',
       'src/base/progress-meter.ts',
       'src/base/host-lookup.ts',
       'src/base/http.ts',

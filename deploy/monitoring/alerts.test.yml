@@ -105,6 +105,27 @@ tests:
     alert_rule_test:
       - { alertname: KvorumMemberUnavailable, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumLinkDown fires
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_link_down{job="kvorum", instance="n1", members="n2,n3"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumLinkDown, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumLinkDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, members: 'n2,n3' }
+            exp_annotations:
+              summary: The link between the members n2,n3 is down.
+              runbook: docs/operations/runbook.md#kvorumlinkdown
+  - name: KvorumLinkDown stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_cluster_link_down{job="kvorum", instance="n1", members="n2,n3"}
+        values: 1 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumLinkDown, eval_time: 2m, exp_alerts: [] }
   - name: KvorumNoFailureTolerance fires
     interval: 1m
     input_series:

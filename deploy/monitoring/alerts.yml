@@ -38,6 +38,15 @@ groups:
           summary: Member {{ $labels.peer }} does not respond, or does not store and apply entries.
           runbook: docs/operations/runbook.md#kvorummemberunavailable
 
+      - alert: KvorumLinkDown
+        expr: max by (job, namespace, members) (kvorum_cluster_link_down) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The link between the members {{ $labels.members }} is down.
+          runbook: docs/operations/runbook.md#kvorumlinkdown
+
       - alert: KvorumNoFailureTolerance
         expr: >-
           max by (job, namespace) (kvorum_cluster_failures_tolerated and kvorum_cluster_voters > 2

@@ -1,6 +1,7 @@
 // Combines the round trips that the members report into one for each pair, for `status` and `doctor`.
 
-import type { NodeReport } from '../client/index.js';
+import { findMissingLinks, type MissingLink } from '../base/failure-tolerance.js';
+import type { ClusterStatus, NodeReport } from '../client/index.js';
 
 export interface MemberLink {
   /** The member with the smaller id. */
@@ -24,6 +25,13 @@ export function listMemberLinks(nodes: readonly Pick<NodeReport, 'id' | 'roundTr
     }
   }
   return [...linkByPair].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, link]) => link);
+}
+
+/** The links that are down between available voters, as far as both ends have reported their connections. */
+export function listMissingLinks({ nodes, voters = [], unavailable = [] }: ClusterStatus): MissingLink[] {
+  const roundTripsOf = (voter: string): NodeReport['roundTrips'] => nodes.find(({ id }) => id === voter)?.roundTrips;
+  const reporting = voters.filter((id) => !unavailable.includes(id) && roundTripsOf(id) !== undefined);
+  return findMissingLinks(reporting, (one, other) => roundTripsOf(one)?.some(({ to }) => to === other) !== true);
 }
 
 export function formatRoundTrip(roundTripMs: number): string {

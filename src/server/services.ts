@@ -89,7 +89,7 @@ export class Services implements ReplicaServices {
   get health(): LocalHealth {
     return computeHealth(
       this.replica.context,
-      this.replica.availability.assess(),
+      this.replica.availability,
       this.replica.freeSpace,
       this.requests.rejectedWriteCounts,
       this.replica.quota,

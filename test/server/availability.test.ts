@@ -2,6 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import { checkRollout } from '../../src/cli/commands/member-rollout.js';
+import { checkFailureTolerance } from '../../src/cli/doctor/cluster-checks.js';
+import type { ClusterObservation } from '../../src/cli/doctor/observation.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
@@ -231,4 +233,25 @@ describe('leadership does not circle', () => {
     const [first = 0] = terms;
     expect(terms).toEqual([first, first + 1, first + 1, first + 1, first + 1]);
   });
+});
+
+test('followers that cannot reach each other tolerate no failure, and every report names the link', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  const [one = '', other = ''] = followersOf(c);
+  const link = `the link between ${one} and ${other}`;
+  c.cut(one, other);
+  await c.advance(7_000);
+  const status = await kv.status();
+  expect(status).toMatchObject({ unavailable: [], failuresTolerated: 0, hasQuorum: true });
+  expect(status.nodes.find(({ id }) => id === c.leader)?.trouble).toBe(`${link} is down`);
+  expect(metricOf(c, c.leader, 'cluster_link_down')).toContainEqual({ label: `${one},${other}`, value: 1 });
+  const observation = { status, nodes: status.nodes, voters: c.nodes, writeProbe: {} } as unknown as ClusterObservation;
+  expect(checkFailureTolerance(observation).problems[0]?.message).toContain(link);
+  // A leader of release 0.4.0 gets no reports of links.
+  const unaware = { members: kv.members, status: async () => ({ ...(await kv.status()), failuresTolerated: 1 }) };
+  await expect(checkRollout(unaware as KvorumClient, { timeout: 400 })).rejects.toThrow(`restore ${link} first`);
+  c.heal();
+  await c.advance(6_000);
+  expect(await checkRollout(kv, rolloutFlags)).toMatchObject({ failuresTolerated: 1 });
 });

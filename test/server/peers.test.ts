@@ -526,3 +526,14 @@ describe('a snapshot frame', () => {
     expect(bench.closed).toEqual([1]);
   });
 });
+
+test('a member sends the details of its condition only to a member that accepts them', () => {
+  const bench = new Bench();
+  const condition = { kind: 'condition', fault: '', stallMs: 0, isShortOfSpace: false } as const;
+  const detailed = { ...condition, disconnectedPeers: ['n4'], slowSyncMs: 300 };
+  bench.dial(1);
+  bench.dial(2, memberSide('n3'), { acceptsConditionDetails: undefined });
+  for (const peer of ['n2', 'n3']) bench.peers.sendCondition(peer, detailed);
+  bench.peers.flush();
+  expect([bench.take(1), bench.take(2)]).toEqual([[detailed], [condition]]);
+});

@@ -149,3 +149,15 @@ test('during a rollout, the leadership returns only after the last restart', asy
   }
   await untilLeads(c, preferred, settleMs);
 });
+
+test('a priority does not move the leadership to a member whose syncs are slow', async () => {
+  await using c = await testCluster();
+  const kv = c.client();
+  const preferred = await preferFollower(c);
+  for (const endMs = c.now + 1.5 * settleMs; c.now < endMs; await c.advance(3_000)) {
+    machineOf(c, preferred).disk.stuckUntilUs = (c.now + 600) * 1_000;
+    await kv.put('a', '1');
+  }
+  expect(c.leader).not.toBe(preferred);
+  await untilLeads(c, preferred);
+});

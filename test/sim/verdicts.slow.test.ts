@@ -50,6 +50,32 @@ test('a cluster fails if every voter that responds counts as available', () => {
   );
 });
 
+test('a cluster fails if it ignores a link that is cut between its followers', () => {
+  // One of the three links is the one between the followers.
+  const runCuts = (): SimulationResult['violations'] =>
+    [
+      ['n1', 'n2'],
+      ['n1', 'n3'],
+      ['n2', 'n3'],
+    ].flatMap(
+      ([one = '', other = '']) =>
+        run([
+          {
+            kind: 'cut',
+            atMs: 8_000,
+            untilMs: 53_000,
+            ways: [
+              [one, other],
+              [other, one],
+            ],
+          },
+        ]).violations,
+    );
+  expect(runCuts()).toEqual([]);
+  vi.spyOn(Availability.prototype, 'missingLinks', 'get').mockReturnValue([]);
+  expect(runCuts()[0]?.message).toContain('tolerates a failure, but no write succeeded');
+});
+
 test('a cluster fails if it is silent about an outage', () => {
   replaceWarnings('');
   expectViolation(run([hungLog(0), hungLog(1)]), 'no warning names a faulty node');

@@ -191,7 +191,13 @@ describe('a hello', () => {
     const known: unknown = { ...hello, ...localVersions };
     // All fields known to this version. A newer version appends more.
     const later = {
-      peer: { relays: true, exchangesConditions: true, acceptsSnapshotWindow: true, acceptsSnapshotProgress: true },
+      peer: {
+        relays: true,
+        exchangesConditions: true,
+        acceptsSnapshotWindow: true,
+        acceptsSnapshotProgress: true,
+        acceptsConditionDetails: true,
+      },
       client: {},
       server: { earlierIds: ['c0'], relays: true, probesVoters: true },
     }[name];

@@ -3,9 +3,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { countToleratedFailures, describeLink } from '../../base/failure-tolerance.js';
 import { matchesMemberId } from '../../certificates/identity.js';
 import type { ClusterMember, ClusterStatus, KvorumClient } from '../../client/index.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
+import { listMissingLinks } from '../member-links.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
@@ -56,7 +58,8 @@ export async function checkRollout(
 /**
  * Reads the status until every available voter has applied what was committed at the first reading. A voter that
  * has not done so after half of the timeout counts as unavailable. A leader of release 0.3.0 does not test its
- * voters, so with such a leader their indexes are the only evidence that they work.
+ * voters, so with such a leader their indexes are the only evidence that they work. It waits for missing links in
+ * the same way, because a leader of release 0.4.0 does not know of them.
  */
 async function readStatusOnceApplied(client: KvorumClient, timeoutMs: number): Promise<ClusterStatus> {
   let status = await client.status({ timeoutMs });
@@ -67,15 +70,19 @@ async function readStatusOnceApplied(client: KvorumClient, timeoutMs: number): P
     const behind = status.nodes
       .filter(({ id, appliedIndex = Infinity }) => voters.includes(id) && appliedIndex < committedIndex)
       .filter(({ id }) => !unavailable.includes(id));
-    if (behind.length === 0) return status;
+    const missingLinks = listMissingLinks(status);
+    if (behind.length === 0 && missingLinks.length === 0) return status;
     if (performance.now() >= deadlineMs) {
       // The tolerance already leaves out the voters that are short of space.
       const lostCount = behind.filter((node) => !isShortOfSpace(node)).length;
       const behindIds = behind.map(({ id }) => id);
+      const unreliable = [...unavailable, ...behindIds, ...status.nodes.filter(isShortOfSpace).map(({ id }) => id)];
+      const working = voters.filter((id) => !unreliable.includes(id));
+      const toleratedByLinks = countToleratedFailures(voters.length, working, missingLinks);
       return {
         ...status,
         unavailable: [...unavailable, ...behindIds],
-        failuresTolerated: Math.max(0, failuresTolerated - lostCount),
+        failuresTolerated: Math.max(0, Math.min(failuresTolerated - lostCount, toleratedByLinks)),
       };
     }
     await sleep(pollIntervalMs);
@@ -121,8 +128,13 @@ function adviseOnRefusal(status: ClusterStatus, missing: readonly string[]): str
       ? [`repair or replace ${stuck.join(', ')} first (running, but unavailable: see kvorum status)`]
       : []),
     ...(short.length > 0 ? [`free disk space on ${short.join(', ')} first`] : []),
+    ...listMissingLinks(status).map((link) => `restore ${describeLink(link)} first`),
   ];
-  return steps.length > 0 ? steps.join('; ') : 'wait until it has three voters';
+  if (steps.length > 0) return steps.join('; ');
+  // This machine may not reach the ends of a missing link.
+  const { trouble = '' } = status.nodes.find(({ id }) => id === status.leader) ?? {};
+  const hasThreeVoters = (status.voters?.length ?? 0) >= 3;
+  return hasThreeVoters && trouble !== '' ? `the leader reports: ${trouble}` : 'wait until it has three voters';
 }
 
 function isReachable({ nodes }: ClusterStatus, memberId: string): boolean {

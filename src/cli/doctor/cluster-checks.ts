@@ -1,7 +1,9 @@
 // The `kvorum doctor` checks of the cluster as a whole: its members, failure tolerance and versions, and the
 // nodes' own warnings.
 
+import { describeLink } from '../../base/failure-tolerance.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
+import { listMissingLinks } from '../member-links.js';
 import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';
 import { checkEachNode, criticalProblem, warningProblem, type CheckResult, type Problem } from './results.js';
@@ -127,6 +129,10 @@ export function checkFailureTolerance(observation: ClusterObservation): CheckRes
     problems.push(
       criticalProblem(message, 'Free disk space there, or raise wal.quotaBytes, before any other maintenance.'),
     );
+  } else if (tolerated === 0 && voters.length > 2 && listMissingLinks(status).length > 0) {
+    const links = listMissingLinks(status).map((link) => `${describeLink(link)} is down`);
+    const advice = 'Check the network, addresses and certificates between these members before any other maintenance.';
+    problems.push(criticalProblem(`the loss of the leader can stop the cluster: ${links.join(', ')}`, advice));
   } else if (voters.length < 3) {
     const message = `a cluster with fewer than three voters tolerates no failure`;
     problems.push(warningProblem(message, 'Start more nodes with --join until there are three.'));

@@ -87,7 +87,11 @@ export class PreferredLeader {
     if (raft.role !== 'leader') return undefined;
     const { nowMs } = this;
     const availabilityOf = availability.assess(nowMs);
-    const voters = this.otherVoters.map((nodeId) => ({ nodeId, ...availabilityOf(nodeId) }));
+    const voters = this.otherVoters.map((nodeId) => ({
+      nodeId,
+      ...availabilityOf(nodeId),
+      isSlower: availability.isSlower(nodeId, nowMs),
+    }));
     this.policy.observe(raft.currentTerm, voters, nowMs);
     // A new leader would have to start a snapshot again, and the caller of a membership change would get an error.
     const isBusy = !isLastChangeApplied(context) || raft.progress().some(({ mode }) => mode === 'snapshot');

@@ -32,6 +32,8 @@ export interface VoterState {
   readonly nodeId: NodeId;
   readonly isAvailable: boolean;
   readonly isShortOfSpace: boolean;
+  /** Its storage is known to be clearly slower than the leader's. Default false. */
+  readonly isSlower?: boolean;
 }
 
 interface VoterHistory {
@@ -102,14 +104,14 @@ export class PriorityPolicy {
     if (voters.length !== before.size || voters.some(hasChanged)) this.lastUnrestMs = nowMs;
     this.observedTerm = term;
     this.historyByVoter = new Map(
-      voters.map(({ nodeId, isAvailable, isShortOfSpace }) => {
+      voters.map(({ nodeId, isAvailable, isShortOfSpace, isSlower = false }) => {
         // A leader with fewer connections would tolerate fewer failures, or have no majority at all.
         const isWellConnected = (this.announcementOf(nodeId, nowMs)?.connectedVoterCount ?? 0) >= availableCount;
         const { fitSinceMs = nowMs, wellConnectedAtMs: earlierMs = -Infinity } = before.get(nodeId) ?? {};
         const wellConnectedAtMs = isWellConnected ? nowMs : earlierMs;
         // The leader sees a third voter return before the next announcement counts it, which must not restart the wait.
         const isFit = isAvailable && !isShortOfSpace && nowMs - wellConnectedAtMs <= this.announcementLifetimeMs;
-        return [nodeId, { isAvailable, wellConnectedAtMs, fitSinceMs: isFit ? fitSinceMs : undefined }];
+        return [nodeId, { isAvailable, wellConnectedAtMs, fitSinceMs: isFit && !isSlower ? fitSinceMs : undefined }];
       }),
     );
   }

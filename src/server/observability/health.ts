@@ -3,8 +3,9 @@
 // in server/replica/availability/availability.ts.
 
 import type { NodeId } from '../../base/env.js';
+import { countToleratedFailures, type MissingLink } from '../../base/failure-tolerance.js';
 import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
-import type { MemberAvailability } from '../replica/availability/availability.js';
+import type { Availability, MemberAvailability } from '../replica/availability/availability.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { FreeSpaceGuard } from '../resources/free-space.js';
 import type { StoreQuota } from '../resources/store-quota.js';
@@ -14,6 +15,7 @@ type HealthContext = Pick<ReplicaContext, 'raft' | 'view'>;
 /** The health that a node sends to clients, and what only the node itself uses. */
 export interface LocalHealth extends NodeHealth {
   readonly members: readonly (NodeHealth['members'][number] & Pick<MemberAvailability, 'isResponding'>)[];
+  readonly missingLinks: readonly MissingLink[];
 }
 
 /** Writes that a node has refused for lack of capacity, by error code. */
@@ -21,19 +23,23 @@ type RejectedWriteCounts = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 
 export function computeHealth(
   context: HealthContext,
-  availabilityOf: (member: NodeId) => MemberAvailability,
+  availability: Pick<Availability, 'assess' | 'missingLinks'>,
   space: Pick<FreeSpaceGuard, 'freeBytes' | 'shortageMessage'>,
   refused: RejectedWriteCounts,
   quota: Pick<StoreQuota, 'usage' | 'shortageMessage'>,
 ): LocalHealth {
   const { raft, view } = context;
+  const { missingLinks } = availability;
+  const availabilityOf = availability.assess();
   const isAvailable = (member: NodeId): boolean => availabilityOf(member).isAvailable;
   // A voter that is short of space still takes part in the quorum, but cannot be relied on after a failure.
   const isDependable = (member: NodeId): boolean => isAvailable(member) && !availabilityOf(member).isShortOfSpace;
   const { voters, outgoingVoters = voters } = raft.configuration;
   // A joint configuration needs both majorities.
-  const countSpare = (counts: (member: NodeId) => boolean): number =>
-    Math.min(countSpareVoters(voters, counts), countSpareVoters(outgoingVoters, counts));
+  const countSpare = (counts: (member: NodeId) => boolean, links: readonly MissingLink[] = []): number =>
+    Math.min(
+      ...[voters, outgoingVoters].map((some) => countToleratedFailures(some.length, some.filter(counts), links)),
+    );
   return {
     members: view.currentMembership.members.map(({ nodeId, role }) => ({
       nodeId,
@@ -43,7 +49,8 @@ export function computeHealth(
     })),
     notJoined: view.unjoinedIds,
     hasQuorum: countSpare(isAvailable) >= 0 && raft.leaderId !== undefined,
-    failuresTolerated: Math.max(0, countSpare(isDependable)),
+    failuresTolerated: Math.max(0, countSpare(isDependable, missingLinks)),
+    missingLinks,
     diskFreeBytes: Number.isFinite(space.freeBytes)
       ? Math.max(0, Math.min(Math.floor(space.freeBytes), Number.MAX_SAFE_INTEGER))
       : undefined,
@@ -64,9 +71,4 @@ export function describePlacement(
     return roundTripMs === undefined ? [] : [{ nodeId, roundTripUs: Math.round(roundTripMs * 1_000) }];
   });
   return { priority, roundTrips };
-}
-
-/** Available voters beyond a majority; negative without one. */
-function countSpareVoters(voters: readonly NodeId[], isAvailable: (nodeId: NodeId) => boolean): number {
-  return voters.filter(isAvailable).length - (Math.floor(voters.length / 2) + 1);
 }

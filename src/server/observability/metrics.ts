@@ -2,6 +2,7 @@
 // path counts nothing twice. `docs/reference/metrics.md` is generated from these declarations.
 
 import { collectDefaultMetrics, Counter, Gauge, type Histogram, Registry } from 'prom-client';
+import { listPairs } from '../../base/failure-tolerance.js';
 import { requiredDiskBytes, estimateDataBytes } from '../resources/disk-sizing.js';
 import { durationBoundsMs, type DurationHistogram } from '../../base/histogram.js';
 import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
@@ -184,6 +185,18 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     read: ({ node: { health } }) =>
       (health?.members ?? []).map(({ nodeId, isAvailable }) => ({ label: nodeId, value: Number(isAvailable) })),
   },
+  kvorum_cluster_link_down: {
+    type: 'gauge',
+    help: 'For each pair of members: 1 while both are voters that this node reaches, but they are not connected to each other.',
+    unit: '1',
+    sourceModule: 'server/replica',
+    labelName: 'members',
+    read: ({ node: { health } }) => {
+      const down = new Set(health?.missingLinks.map((link) => link.join()));
+      const labels = listPairs(health?.members.map(({ nodeId }) => nodeId) ?? []).map((pair) => pair.join());
+      return labels.map((label) => ({ label, value: Number(down.has(label)) }));
+    },
+  },
   kvorum_apply_lag_seconds: {
     type: 'gauge',
     help: 'Age of the oldest committed entry that this node has not applied, accurate to half a second. It stops rising after about five minutes.',
@@ -236,7 +249,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_cluster_failures_tolerated: {
     type: 'gauge',
-    help: 'Number of additional voters that can fail without losing the quorum. Voters that are short of space do not count. Alert on the minimum.',
+    help: 'Number of additional voters, the leader included, that can fail without losing the quorum. Voters that are short of space do not count. Alert on the minimum.',
     unit: '1',
     sourceModule: 'server/observability',
     read: ({ node }) => node.health?.failuresTolerated ?? 0,

@@ -54,6 +54,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     exchangesConditions: true,
     acceptsSnapshotWindow: true,
     acceptsSnapshotProgress: true,
+    acceptsConditionDetails: true,
   };
 }
 

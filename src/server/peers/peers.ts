@@ -251,7 +251,10 @@ export class Peers implements RelayLinks {
 
   /** Queues a frame about this member's condition, like `send`. An older release would close the link, so it gets none. */
   sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame | PriorityFrame): void {
-    if (this.exchangesConditions(peer)) this.enqueueFrame(peer, frame);
+    const acceptsDetails = this.outboundByPeer.get(peer)?.handshake?.acceptor.acceptsConditionDetails === true;
+    const isDecodable = acceptsDetails || frame.kind !== 'condition';
+    const sent = isDecodable ? frame : { ...frame, disconnectedPeers: undefined, slowSyncMs: undefined };
+    if (this.exchangesConditions(peer)) this.enqueueFrame(peer, sent);
   }
 
   /** The round trip to the peer; `undefined` while it is not connected. */

@@ -19,7 +19,10 @@ import type { StoreWriter } from './store-writer.js';
 /** The parts of a replica that services may use. A service's constructor must not step the Raft core. */
 export interface ReplicaHandle {
   readonly context: ReplicaContext;
-  readonly availability: Pick<Availability, 'assess' | 'hasReached' | 'probeStore' | 'onProbeMissed'>;
+  readonly availability: Pick<
+    Availability,
+    'assess' | 'isSlower' | 'missingLinks' | 'hasReached' | 'probeStore' | 'onProbeMissed'
+  >;
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;

@@ -111,6 +111,9 @@ export class FaultDriver {
     if (this.isHealed || verdictChecker?.holdsBackFaults === true) return;
     const target = 'node' in fault ? (this.machines[fault.node] ?? this.findLeader()) : undefined;
     if (target !== undefined) verdictChecker?.onFaultStarted(target, fault);
+    const hosts = 'ways' in fault ? fault.ways.flat() : [];
+    for (const end of this.machines.filter(({ name }) => hosts.includes(name)))
+      verdictChecker?.onFaultStarted(end, fault);
     this.world.countCoverage(`fault: ${fault.kind}`);
     const drive = this.handlerByFaultKind[fault.kind] as (fault: Fault) => void;
     drive(fault);

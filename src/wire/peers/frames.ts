@@ -58,6 +58,8 @@ const peerHelloFrame = defineHelloFrame(
     acceptsSnapshotWindow: optional(boolean),
     /** The sender accepts a `snapshotOffer` with `historyId`, and a `snapshotChunk` with `totalBytes`. */
     acceptsSnapshotProgress: optional(boolean),
+    /** The sender accepts a `condition` with `disconnectedPeers` and `slowSyncMs`. */
+    acceptsConditionDetails: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;
@@ -143,12 +145,19 @@ export type StateHashFrame = FrameValue<typeof stateHashFrame>;
  * What keeps the sender from doing its work (server/replica/availability/condition-reports.ts). Sent only to a member
  * whose hello has `exchangesConditions`.
  */
-const conditionFrame = defineFrame(43, 'condition', {
+const baseConditionFrame = defineFrame(43, 'condition', {
   /** Why the sender does not store or apply entries; empty if it does. */
   fault: message,
   /** How long its storage has made no progress; 0 below half of `raft.diskHungMs`. */
   stallMs: count,
   isShortOfSpace: boolean,
+});
+/** These fields are sent only to a member whose hello has `acceptsConditionDetails`. */
+const conditionFrame = extendFrame(baseConditionFrame, {
+  /** The members to which the sender has no connection; absent if there are none. */
+  disconnectedPeers: arrayField(nodeId, fieldLimits.membersMax),
+  /** Its slowest recent sync of the log; absent unless that was slow. */
+  slowSyncMs: count,
 });
 export type ConditionFrame = FrameValue<typeof conditionFrame>;
 export type MemberCondition = Omit<ConditionFrame, 'kind'>;

@@ -2,6 +2,7 @@
 // the metrics, membership changes, the repair after a scrub and the choice of a successor all use it.
 
 import type { Millis, NodeId } from '../../../base/env.js';
+import { describeLink, type MissingLink } from '../../../base/failure-tolerance.js';
 import type { PeerProgress } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
 import type { MemberCondition, StoreProbeFrame } from '../../../wire/peers/frames.js';
@@ -10,8 +11,9 @@ import type { AvailabilityContext } from './context.js';
 import { FollowerChecks } from './follower-checks.js';
 import { forgetFormerMembers } from './former-members.js';
 import { indexSampleIntervalMs, LocalCondition } from './local-condition.js';
+import { MissingLinks } from './missing-links.js';
 import { StoreProbes } from './store-probes.js';
-import { Succession } from './succession.js';
+import { Succession, worseStallFactor } from './succession.js';
 
 export interface MemberAvailability {
   /** The member is connected, responds, and is neither being repaired nor receiving a snapshot. */
@@ -38,6 +40,7 @@ export class Availability {
   private readonly followerChecks: FollowerChecks;
   private readonly storeProbes: StoreProbes;
   private readonly succession: Succession;
+  private readonly links = new MissingLinks();
   /** The voters that missed the deadline of a probe (members/voter-probe.ts), with the index that each must reach. */
   private readonly missedProbeIndexes = new Map<NodeId, LogIndex>();
   /** The followers that have a fault, and whether this leader has logged it. */
@@ -71,14 +74,28 @@ export class Availability {
     return this.local.applyLagMs(this.context.env.clock.nowMs());
   }
 
-  /** For the status: this member's fault and, on the leader, those of its followers. */
+  /** The links that are down between voters that respond to this member. */
+  get missingLinks(): readonly MissingLink[] {
+    return this.links.current;
+  }
+
+  /** Whether the peer reports storage that is slow, and clearly slower than this member's. */
+  isSlower(peer: NodeId, nowMs: Millis): boolean {
+    const { stallMs, slowSyncMs = 0 } = this.reports.conditionOf(peer, nowMs);
+    const ownMs = Math.max(this.local.assess(nowMs).stallMs, this.local.slowestSyncMs(nowMs));
+    return Math.max(stallMs, slowSyncMs) > worseStallFactor * ownMs;
+  }
+
+  /** For the status: this member's fault and, on the leader, those of its followers and their missing links. */
   get warnings(): string[] {
     const { nodeId, raft } = this.context;
     const availabilityOf = this.assess();
-    return [nodeId, ...raft.progress().map(({ peer }) => peer)].flatMap((member) => {
+    const faults = [nodeId, ...raft.progress().map(({ peer }) => peer)].flatMap((member) => {
       const { fault } = availabilityOf(member);
       return fault === undefined ? [] : [`node ${member} is unavailable: ${fault}`];
     });
+    const links = raft.role === 'leader' ? this.missingLinks : [];
+    return [...faults, ...links.map((link) => `${describeLink(link)} is down`)];
   }
 
   /**
@@ -140,7 +157,8 @@ export class Availability {
       this.retainMembers();
     }
     const condition = this.local.assess(nowMs);
-    this.reports.publish(condition, nowMs);
+    this.reports.publish(Object.assign(condition, this.local.details(nowMs)), nowMs);
+    this.observeLinks(nowMs);
     if (raft.role !== 'leader') return;
     for (const [member, index] of this.missedProbeIndexes) {
       if (this.hasReached(member, index)) this.missedProbeIndexes.delete(member);
@@ -149,6 +167,14 @@ export class Availability {
     const availabilityOf = this.assess(nowMs);
     for (const { peer } of raft.progress()) this.logChange(peer, availabilityOf(peer), nowMs);
     this.succession.tick(condition.stallMs, availabilityOf, nowMs);
+  }
+
+  private observeLinks(nowMs: Millis): void {
+    const { voters, outgoingVoters = [] } = this.context.raft.configuration;
+    const connected = [...new Set([...voters, ...outgoingVoters])].filter((voter) =>
+      this.isResponding(voter, undefined, nowMs),
+    );
+    this.links.observe(connected, (voter) => this.reports.conditionOf(voter, nowMs).disconnectedPeers, nowMs);
   }
 
   private retainMembers(): void {

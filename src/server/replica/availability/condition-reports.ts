@@ -69,6 +69,8 @@ function isAlike(one: MemberCondition, other: MemberCondition): boolean {
   return (
     (one.fault === '') === (other.fault === '') &&
     (one.stallMs === 0) === (other.stallMs === 0) &&
+    (one.slowSyncMs === undefined) === (other.slowSyncMs === undefined) &&
+    one.disconnectedPeers?.join() === other.disconnectedPeers?.join() &&
     one.isShortOfSpace === other.isShortOfSpace
   );
 }

@@ -9,6 +9,9 @@ import type { AvailabilityContext } from './context.js';
 /** With this interval, `FollowerLag` covers five minutes, which is more than the largest `raft.diskHungMs`. */
 export const indexSampleIntervalMs: Millis = 500;
 
+/** A longer sync is reported as slow. With the default timeouts, the status warns from the same duration. */
+const slowSyncMsMin: Millis = 200;
+
 export class LocalCondition {
   /** When each index was known to be committed. */
   readonly commitTimes = new FollowerLag();
@@ -23,6 +26,23 @@ export class LocalCondition {
   /** The age of the oldest committed entry that is not applied. */
   applyLagMs(nowMs: Millis): Millis {
     return this.commitTimes.lagMsForIndex(this.context.stateMachine.appliedIndex, nowMs);
+  }
+
+  /** The slowest recent sync of the log, including one in progress. */
+  slowestSyncMs(nowMs: Millis): Millis {
+    const { raft } = this.context;
+    return Math.round(Math.max(raft.slowestSyncMs, nowMs - (raft.diskBusySinceMs ?? nowMs)));
+  }
+
+  /** The problems that leave this member available. */
+  details(nowMs: Millis): Pick<MemberCondition, 'disconnectedPeers' | 'slowSyncMs'> {
+    const { view, peers } = this.context;
+    const disconnected = view.otherMembers.map(({ nodeId }) => nodeId).filter((peer) => !peers.isUp(peer));
+    const syncMs = this.slowestSyncMs(nowMs);
+    return {
+      disconnectedPeers: disconnected.length > 0 ? disconnected : undefined,
+      slowSyncMs: syncMs > slowSyncMsMin ? syncMs : undefined,
+    };
   }
 
   assess(nowMs: Millis): MemberCondition {

@@ -10,7 +10,7 @@ import type { ConditionReports } from './condition-reports.js';
 import type { AvailabilityContext } from './context.js';
 
 /** The leader's stall is clearly worse if it is this many times as long as the member's longest. */
-const worseStallFactor = 1.5;
+export const worseStallFactor = 1.5;
 /**
  * After a stall of this many times `raft.diskHungMs`, a member that has worked during the second half of that time
  * succeeds the leader whatever its past, so that one long outage does not exclude it from the next hand-over.

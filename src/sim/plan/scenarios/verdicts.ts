@@ -1,6 +1,6 @@
-// The simulator scenario for the checker of verdicts (run/verdicts.ts): long disk faults and crashes under a steady
-// load, with production timing. It has no network faults, no full disks and no quota, because a cluster can lose its
-// quorum through those without any node being at fault.
+// The simulator scenario for the checker of verdicts (run/verdicts.ts): long disk faults, crashes and cut links under a
+// steady load, with production timing. It has no other network faults, no full disks and no quota, because a cluster can
+// lose its quorum through those without any node being at fault.
 
 import type { Prng } from '../../../base/prng.js';
 import { leaderPlaceholder, type Fault } from '../faults.js';
@@ -28,9 +28,24 @@ export function faultsUnderVerdicts(random: Prng, plan: Plan): Partial<Plan> & P
     const node = random.chance(0.25) ? leaderPlaceholder.position : random.integer(0, machines.length - 1);
     // The longest outlasts the checker's wait and its trial together.
     const forMs = Math.min(safetyMs - atMs, random.pick([3_000, 8_000, 20_000, 60_000, 60_000]));
-    faults.push(createFault(random, atMs, node, forMs));
+    faults.push(random.chance(0.3) ? cutLink(random, machines, atMs, forMs) : createFault(random, atMs, node, forMs));
   }
   return { ...steadyLoad(random, { ...plan, machines }, safetyMs), faults, verdicts };
+}
+
+function cutLink(random: Prng, machines: Plan['machines'], atMs: number, forMs: number): Fault {
+  const one = random.pick(machines).name;
+  const other = random.pick(machines.filter(({ name }) => name !== one)).name;
+  return {
+    kind: 'cut',
+    atMs,
+    untilMs: atMs + forMs,
+    ways: [
+      [one, other],
+      [other, one],
+    ],
+    refuses: random.chance(0.5),
+  };
 }
 
 function createFault(random: Prng, atMs: number, node: number, forMs: number): Fault {
