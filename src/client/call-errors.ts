@@ -48,6 +48,17 @@ export function withUpdateContext(error: KvorumError, key: ByteString): KvorumEr
   return withKeyContext('update', key, error);
 }
 
+/**
+ * Adds a call's earlier conflicts to the message of its timeout. The deadline usually strikes during a request, whose
+ * own error looks like an outage. The code and the outcome stay as they are.
+ */
+export function withConflictCount(error: KvorumError, conflicts: number): KvorumError {
+  if (error.code !== 'TIMEOUT' || conflicts === 0) return error;
+  const { outcome, details, cause } = error;
+  const message = `${error.message}; before that, the call lost time to contention: it conflicted with other writes ${conflicts} times`;
+  return new KvorumError('TIMEOUT', message, { outcome, details: { ...details, conflicts }, cause });
+}
+
 /** Adds the operation and the key to an error's message and details. */
 export function withKeyContext(operation: string, key: ByteString, error: KvorumError): KvorumError {
   return withContext({ operation, key: formatKey(key) }, error);

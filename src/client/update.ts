@@ -15,7 +15,7 @@ import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
 import { sleepRandom } from './clock.js';
 import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-signals.js';
 import * as check from './arguments.js';
-import { withUpdateContext } from './call-errors.js';
+import { withConflictCount, withUpdateContext } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
 import { idleUpdateQueuesMax, queuedUpdateCallsMax } from './engine/limits.js';
 import { Entry } from './entry.js';
@@ -138,15 +138,18 @@ export class UpdateRunner {
       const { response, leaseId } = await update
         .put(put, record?.leaseId ?? 0, this.#remainingMs(deadlineMs))
         .catch((error: unknown) => {
-          throw KvorumError.is(error) ? withUpdateContext(error, key) : error;
+          throw KvorumError.is(error) ? withUpdateContext(withConflictCount(error, conflictCount), key) : error;
         });
       if (response.code === 'OK') {
         record = recordAfterPut(key, value, response.revision, leaseId, record);
         return { record, completedWrite: { record, sentAtMs, conflictCount } };
       }
       record = response.current;
-      if (conflictCount > 0)
-        record = await this.#pollUntilStable(update, deadlineMs, record, this.#cappedElapsedMs(sentAtMs));
+      if (conflictCount === 0) continue;
+      const writeMs = this.#cappedElapsedMs(sentAtMs);
+      record = await this.#pollUntilStable(update, deadlineMs, record, writeMs).catch((error: unknown) => {
+        throw KvorumError.is(error) ? withConflictCount(error, conflictCount + 1) : error;
+      });
     }
   }
 

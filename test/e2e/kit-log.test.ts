@@ -229,8 +229,10 @@ test('kvorum kit overview finds what needs an operator, and task discard --force
     Array.from({ length: 150 }, (_, n) => ({ put: `trouble/${n % 2 ? 'a/' : 'b'}${n}`, value: '' })),
   );
   const table = await linesOf('kit overview');
-  expect(table[0]).toMatch(/^prefix +kind +ready +stuck +dead +blocked +oldest ready +overdue schedules +workers$/);
-  expect(table).toContainEqual(expect.stringMatching(/^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0$/));
+  expect(table[0]).toMatch(
+    /^prefix +kind +ready +stuck +dead +blocked +oldest ready +overdue schedules +workers +running +delayed +overdue tasks$/,
+  );
+  expect(table).toContainEqual(expect.stringMatching(/^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0 +0 +1 +0$/));
   expect(await jsonOf('kit overview trouble/deep/')).toMatchObject([{ summaries: [{ dead: 1, blocked: 1 }] }]);
   expect(await linesOf('task show trouble/deep/ next')).toContainEqual(expect.stringMatching(/^blocked +.*fails/));
   expect(await run('task discard trouble/deep/ sleeps --force')).toMatchObject({

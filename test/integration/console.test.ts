@@ -472,7 +472,10 @@ describeWithProgram('chromium', 'the web console', (path) => {
       '1',
     ]);
     await screenshot('overview');
-    await row.getByRole('link').click();
+    await row.getByRole('cell').nth(4).getByRole('link').click();
+    await page.getByRole('link', { name: 'second' }).waitFor();
+    await go('#/kit');
+    await row.getByRole('link', { name: 'refunds/' }).click();
     await shows('cannot release');
     expect(
       await page.getByRole('group', { name: 'State' }).getByRole('button', { name: /\d/ }).allInnerTexts(),

@@ -3,6 +3,7 @@
 // has ended.
 
 import { exponentialBackoffMs } from '../../base/backoff.js';
+import { withConflictCount } from '../call-errors.js';
 import { sleepRandom } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -84,6 +85,8 @@ class TransactCall<T> implements TransactContext {
     try {
       return await this.#runWithRetries();
     } catch (error) {
+      if (KvorumError.is(error) && error.outcome === 'unknown' && engine.nowMs() >= deadlineMs - 1)
+        throw withConflictCount(error, this.#conflictCount);
       const isExpired = isTransient(error) && error.outcome === 'none' && engine.nowMs() >= deadlineMs - 1;
       if (!isExpired || !this.#isContended(error)) throw error;
       throw this.#conflictError(this.#conflictCount, error);

@@ -23,6 +23,10 @@ export const taskStates = [
 ] as const;
 export type TaskState = (typeof taskStates)[number];
 
+/** A blocked task is also listed under its state. */
+export const taskTabs = [...taskStates, 'blocked'] as const;
+export type TaskTab = (typeof taskTabs)[number];
+
 export interface TaskWait {
   readonly kind: 'sleep' | 'receive' | 'children';
   readonly name: string;

@@ -7,9 +7,19 @@ import { linkTo } from '../data/route.js';
 import { encodeUtf8, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatCount, formatDuration } from '../text/format.js';
 import { Badge, Card, LoadResultView, Notice, PrintableName, Table, type Tone } from '../ui/parts.js';
-import type { TaskState } from './model.js';
+import type { TaskState, TaskTab } from './model.js';
 
-type Figure = 'ready' | 'stuck' | 'dead' | 'blocked' | 'oldestReadyAgeMs' | 'overdueSchedules' | 'workers';
+type Figure =
+  | 'ready'
+  | 'stuck'
+  | 'dead'
+  | 'blocked'
+  | 'oldestReadyAgeMs'
+  | 'overdueSchedules'
+  | 'workers'
+  | 'running'
+  | 'delayed'
+  | 'overdueTasks';
 
 interface Summary extends Readonly<Partial<Record<Figure, number>>> {
   readonly kind: 'queue' | 'log';
@@ -28,16 +38,21 @@ interface Column {
   readonly figure: Figure;
   /** The tone of a value above 0. */
   readonly tone?: Tone;
+  /** The tab that lists what a queue's figure counts. */
+  readonly tab?: TaskTab;
 }
 
 const columns: readonly Column[] = [
-  { title: 'Ready', figure: 'ready' },
-  { title: 'Stuck', figure: 'stuck', tone: 'warn' },
-  { title: 'Dead', figure: 'dead', tone: 'bad' },
-  { title: 'Blocked', figure: 'blocked', tone: 'warn' },
+  { title: 'Ready', figure: 'ready', tab: 'ready' },
+  { title: 'Stuck', figure: 'stuck', tab: 'stuck', tone: 'warn' },
+  { title: 'Dead', figure: 'dead', tab: 'dead', tone: 'bad' },
+  { title: 'Blocked', figure: 'blocked', tab: 'blocked', tone: 'warn' },
   { title: 'Oldest ready', figure: 'oldestReadyAgeMs' },
   { title: 'Overdue schedules', figure: 'overdueSchedules', tone: 'warn' },
   { title: 'Workers', figure: 'workers' },
+  { title: 'Running', figure: 'running', tab: 'running' },
+  { title: 'Delayed', figure: 'delayed', tab: 'delayed' },
+  { title: 'Overdue tasks', figure: 'overdueTasks', tab: 'delayed', tone: 'warn' },
 ];
 
 /** Few enough that the longest prefixes still fit into a URL. */
@@ -100,11 +115,13 @@ function SummaryRow({ summary }: { readonly summary: Summary }): VNode {
         {kind === 'log' && <Badge>log</Badge>}
         {isPaused && <Badge tone="warn">paused</Badge>}
       </td>
-      {columns.map(({ figure, tone }) => {
+      {columns.map(({ figure, tone, tab }) => {
         const value = summary[figure];
         const number = figure === 'oldestReadyAgeMs' ? formatDuration(value ?? 0) : formatCount(value);
         const text = summary.truncated.includes(figure) ? `${number}+` : number;
-        return <td class="nowrap">{tone && value ? <Badge tone={tone}>{text}</Badge> : text}</td>;
+        const content = tone && value ? <Badge tone={tone}>{text}</Badge> : text;
+        const href = linkTo('kit', { kind, prefix: encodeUtf8(prefix), state: kind === 'queue' ? tab : undefined });
+        return <td class="nowrap">{value && (tab ?? tone) ? <a href={href}>{content}</a> : content}</td>;
       })}
     </tr>
   );

@@ -21,13 +21,13 @@ import {
   Tabs,
   WriteButton,
 } from '../ui/parts.js';
-import { linkToTask, taskStates, type Task, type TaskState } from './model.js';
+import { linkToTask, taskTabs, type Task, type TaskTab } from './model.js';
 import { BlockerDescription, Pager, TaskActions, WaitDescription } from './parts.js';
 
 interface TaskList {
   readonly counts: Readonly<Record<string, number>>;
   /** How many of the ready, delayed and running tasks are stuck. A node of 0.3.0 leaves it out. */
-  readonly stuck?: Readonly<Partial<Record<TaskState, number>>> & { readonly isTruncated: boolean };
+  readonly stuck?: Readonly<Partial<Record<TaskTab, number>>> & { readonly isTruncated: boolean };
   readonly overdue?: readonly { readonly id: string; readonly sinceMs: number }[];
   readonly tasks: readonly Task[];
   readonly next?: string;
@@ -40,7 +40,7 @@ const bulkRetryPageSize = 500;
 
 export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   const { parameters } = route.value;
-  const state = taskStates.find((one) => one === parameters['state']) ?? 'dead';
+  const state = taskTabs.find((one) => one === parameters['state']) ?? 'dead';
   const { after } = parameters;
   const list = useLoad(
     (stop) => getJson<TaskList>('/v1/kit/tasks', { prefix, state, after, limit: pageSize }, stop),
@@ -48,7 +48,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
     { pollIntervalMs: 2_000, keepsPrevious: true },
   );
   const { counts = {}, stuck, overdue = [], next, isPaused } = list.data ?? {};
-  const describe = (one: TaskState): string => {
+  const describe = (one: TaskTab): string => {
     // A stuck task is listed only under its own tab, so the other tabs do not count it.
     const count = (counts[one] ?? 0) - (stuck?.[one] ?? 0);
     if (one === 'stuck' && stuck?.isTruncated) return `${one} ${formatCount(count)}+`;
@@ -78,7 +78,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
       ))}
       <Tabs
         label="State"
-        options={taskStates}
+        options={taskTabs}
         value={state}
         onChange={(chosen) => setParameters({ state: chosen, after: undefined })}
         formatOption={describe}

@@ -29,6 +29,8 @@ import { HttpError, invalidArgumentError } from './problem.js';
 
 const keysMax = 1_000;
 const scannedTasksMax = 10_000;
+/** Finding out whether a task is blocked takes several reads. */
+const examinedTasksMax = 1_000;
 const readBytesMax = 4 * 1_048_576;
 const eventCharactersMax = 4_096;
 
@@ -47,11 +49,13 @@ export async function skipBlockedEvent(
 export async function getTasks(
   kv: KvorumClient,
   prefix: string,
-  { state, limit = 100, after }: DeadLetterOptions & { readonly state: TaskState },
+  { state, limit = 100, after }: DeadLetterOptions & { readonly state: TaskState | 'blocked' },
 ): Promise<object> {
   const admin = new TaskAdmin(kv, prefix);
   const afterKey = after === undefined ? undefined : prefix + Buffer.from(after, 'base64url').toString();
-  const { tasks, more, lastKey } = await admin.listBounded(state, limit, scannedTasksMax, afterKey);
+  const { tasks, more, lastKey } = await (state === 'blocked'
+    ? admin.listBlocked(limit, examinedTasksMax, afterKey)
+    : admin.listBounded(state, limit, scannedTasksMax, afterKey));
   const next = lastKey && Buffer.from(lastKey.slice(prefix.length)).toString('base64url');
   const [{ counts, stuck }, { isPaused, overdue }] = await Promise.all([
     admin.countsBounded(scannedTasksMax),

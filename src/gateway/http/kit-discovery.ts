@@ -13,8 +13,8 @@ export function discoverKitInSpan(
   return discoverKit({
     concurrentListingsMax: 1,
     signal: context.request.signal,
-    async list(prefix, wanted) {
-      const query = { ...span, prefix, revision, keysOnly: true, isRevisionApplied: revision !== undefined };
+    async list(prefix, wanted, after) {
+      const query = { ...span, prefix, after, revision, keysOnly: true, isRevisionApplied: revision !== undefined };
       const level = await readChildren(context, query, wanted);
       revision = level.revision;
       return level.children;

@@ -24,6 +24,13 @@ const gauges: readonly KitGauge[] = [
     figure: 'stuck',
     read: ({ stuck }) => stuck,
   },
+  { name: 'running', help: 'Tasks that a worker has claimed.', read: ({ running }) => running },
+  { name: 'delayed', help: 'Tasks that wait for a time, a message or their children.', read: ({ delayed }) => delayed },
+  {
+    name: 'overdue_tasks',
+    help: 'Delayed tasks whose time passed more than a minute ago.',
+    read: ({ overdueTasks }) => overdueTasks,
+  },
   { name: 'dead', help: 'Dead letters.', read: ({ dead }) => dead },
   {
     name: 'blocked',
@@ -33,7 +40,7 @@ const gauges: readonly KitGauge[] = [
   },
   {
     name: 'oldest_ready_age_seconds',
-    help: 'How long the oldest ready task or unhandled event has waited.',
+    help: 'How long the oldest ready or due task or unhandled event has waited.',
     figure: 'oldestReadyAgeMs',
     read: ({ oldestReadyAgeMs }) => oldestReadyAgeMs / 1_000,
   },

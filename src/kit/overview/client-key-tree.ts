@@ -10,16 +10,23 @@ const pageKeys = 64;
 export function createKeyTree(kv: Kvorum): KeyTree {
   return {
     concurrentListingsMax: 16,
-    list: (prefix, wanted) => listChildren(kv, prefix, wanted),
+    list: (prefix, wanted, after) => listChildren(kv, prefix, wanted, after),
     get: (key) => kv.get(key),
   };
 }
 
-async function listChildren(kv: Kvorum, prefix: ByteString, wanted: number): Promise<KeyTreeChild[]> {
+async function listChildren(
+  kv: Kvorum,
+  prefix: ByteString,
+  wanted: number,
+  afterChild?: ByteString,
+): Promise<KeyTreeChild[]> {
   const children: KeyTreeChild[] = [];
   const end = prefixEnd(prefix);
   const toBound = (key: ByteString | undefined): Uint8Array | undefined => (key ? fromByteString(key) : undefined);
-  let [start, after]: (ByteString | undefined)[] = [prefix, undefined];
+  let [start, after]: (ByteString | undefined)[] = afterChild?.endsWith('/')
+    ? [prefixEnd(afterChild), undefined]
+    : [prefix, afterChild];
   while (start !== undefined && (end === undefined || start < end) && children.length < wanted) {
     const bounds = { start: toBound(start), after: toBound(after), end: toBound(end) };
     const page = await kv.range({ ...bounds, limit: pageKeys, keysOnly: true }).all();

@@ -22,58 +22,112 @@ export interface KeyTree {
   /** How many directories may be listed at once. */
   readonly concurrentListingsMax: number;
   readonly signal?: AbortSignal;
-  /** Returns the first `wanted` children of a directory. */
-  list(prefix: ByteString, wanted: number): Promise<readonly KeyTreeChild[]>;
+  /** Returns the first `wanted` children of a directory, or those that follow its child `after`. */
+  list(prefix: ByteString, wanted: number, after?: ByteString): Promise<readonly KeyTreeChild[]>;
   get(key: Uint8Array): Promise<Entry | undefined>;
 }
 
 /** A directory costs one seek to find, and one to list. */
 const keySeeksMax = 4_000;
 const rootChildrenMax = 1_000;
-/** A directory with more children probably holds records. */
+/** A directory with more children probably holds records, so the rest of it is searched last. */
 const childrenMax = 200;
 const instanceProbesMax = 3;
+/** Listing this many keys costs about as much as a seek. */
+const keysPerSeek = 20;
+/** The records of the HTTP API's idempotency keys. */
+const skippedDirectory = 'kvorum/requests/';
+
+/** A prefix may end in any separator, so `jobs:t/` is the child `t/` of the prefix `jobs:`. */
+const childPattern = /^(.*[^\p{L}\p{N}])([a-z]+\/|about)$/su;
+const indexNames = ['q/', 'at/', 'kw/', 'run/', 'dead/', 'x/'];
+/** The directories that hold no other queue or log. The followers of a log, in `c/`, can have task queues. */
+const ownNamesByKind = {
+  log: ['e/', 's/'],
+  queue: [
+    ...indexNames,
+    't/',
+    'j/',
+    'h/',
+    'm/',
+    'k/',
+    'kh/',
+    'w/',
+    'cron/',
+    'ct/',
+    'cancel/',
+    'abandoned/',
+    'overdue/',
+  ],
+};
+
+interface Listing {
+  readonly directory: ByteString;
+  readonly after?: ByteString | undefined;
+}
 
 /** `more` is true if some directories were not searched. */
 export async function discoverKit(tree: KeyTree): Promise<{ items: KitResource[]; more: boolean }> {
+  const layouts = new LayoutDetector();
+  const pending: Listing[] = [{ directory: '' }];
+  const unfinished: Listing[] = [];
   const items: KitResource[] = [];
-  const pending: ByteString[] = [''];
-  let [seeks, isCutShort] = [0, false];
-  const search = async (prefix: ByteString): Promise<void> => {
-    const wanted = prefix === '' ? rootChildrenMax : childrenMax;
-    const children = await tree.list(prefix, wanted);
+  let seeks = 0;
+  const search = async ({ directory, after }: Listing): Promise<void> => {
+    const wanted = directory === '' ? rootChildrenMax : childrenMax;
+    const children = await tree.list(directory, wanted, after);
     const directories = children.filter(({ record }) => record === undefined).map(({ key }) => key);
-    seeks += 1 + directories.length;
-    isCutShort ||= children.length === wanted && (prefix === '' || directories.length > 0);
-    const text = tryDecodeUtf8(fromByteString(prefix));
-    const kind = text ? await detectKind(tree, prefix, children) : undefined;
-    if (text && kind !== undefined) items.push({ kind, prefix: text });
-    // The followers of a log can have task queues.
-    if (kind === 'log') pending.push(...directories.filter((key) => key === `${prefix}c/`));
-    else if (kind !== 'queue') pending.push(...directories.filter((key) => key !== 'kvorum/'));
+    seeks += 1 + directories.length + (after === undefined ? 0 : children.length / keysPerSeek);
+    if (children.length === wanted) unfinished.push({ directory, after: children.at(-1)?.key });
+    for (const { key } of children) items.push(...layouts.add(key));
+    const prefix = tryDecodeUtf8(fromByteString(directory));
+    if (prefix && after === undefined && (await hasInstance(tree, children))) items.push({ kind: 'service', prefix });
+    for (const key of directories) if (key !== skippedDirectory && !layouts.owns(key)) pending.push({ directory: key });
   };
-  while (pending.length > 0) {
+  while (pending.length + unfinished.length > 0) {
     if (seeks >= keySeeksMax || tree.signal?.aborted === true) return { items, more: true };
-    await Promise.all(pending.splice(0, tree.concurrentListingsMax).map(search));
+    await Promise.all((pending.length > 0 ? pending : unfinished).splice(0, tree.concurrentListingsMax).map(search));
   }
-  return { items, more: isCutShort };
+  return { items, more: false };
 }
 
-async function detectKind(
-  tree: KeyTree,
-  prefix: ByteString,
-  children: readonly KeyTreeChild[],
-): Promise<KitResource['kind'] | undefined> {
-  const names = new Set(children.map(({ key }) => key.slice(prefix.length)));
-  const count = (...wanted: string[]): number => wanted.filter((name) => names.has(name)).length;
-  if (count('e/', 'c/', 's/', 'about') >= 2) return 'log';
-  if ((names.has('t/') && count('q/', 'at/', 'kw/', 'run/', 'dead/', 'x/') > 0) || count('cron/', 'ct/') === 2) {
-    return 'queue';
+/** Recognizes queues and logs by the names of their children, which may come from several listings. */
+class LayoutDetector {
+  readonly #namesByPrefix = new Map<string, Set<string>>();
+  readonly #kindByPrefix = new Map<string, 'log' | 'queue'>();
+
+  /** Returns the queue or log that this child reveals, if any. */
+  add(child: ByteString): KitResource[] {
+    const { prefix, name } = splitChild(child);
+    if (prefix === '' || this.#kindByPrefix.has(prefix)) return [];
+    const names = (this.#namesByPrefix.get(prefix) ?? new Set()).add(name);
+    this.#namesByPrefix.set(prefix, names);
+    const count = (...wanted: string[]): number => wanted.filter((one) => names.has(one)).length;
+    const isQueue = (names.has('t/') && count(...indexNames) > 0) || count('cron/', 'ct/') === 2;
+    if (!isQueue && count('e/', 'c/', 's/', 'about') < 2) return [];
+    const kind = isQueue ? 'queue' : 'log';
+    this.#kindByPrefix.set(prefix, kind);
+    return [{ kind, prefix }];
   }
+
+  owns(directory: ByteString): boolean {
+    const { prefix, name } = splitChild(directory);
+    const kind = this.#kindByPrefix.get(prefix);
+    return kind !== undefined && ownNamesByKind[kind].includes(name);
+  }
+}
+
+/** Both parts are empty if the kit cannot have written the child. */
+function splitChild(child: ByteString): { prefix: string; name: string } {
+  const [, prefix = '', name = ''] = childPattern.exec(tryDecodeUtf8(fromByteString(child)) ?? '') ?? [];
+  return { prefix, name };
+}
+
+async function hasInstance(tree: KeyTree, children: readonly KeyTreeChild[]): Promise<boolean> {
   const leased = children.filter(({ key, record }) => record?.leaseId && /[0-9a-f]{32}$/.test(key));
   for (const { key } of leased.slice(0, instanceProbesMax)) {
     const entry = await tree.get(fromByteString(key));
-    if (entry !== undefined && parseInstance(entry) !== undefined) return 'service';
+    if (entry !== undefined && parseInstance(entry) !== undefined) return true;
   }
-  return undefined;
+  return false;
 }

@@ -4,11 +4,11 @@ import type { Kvorum } from '../../client/index.js';
 import { TaskAdmin } from '../task/admin.js';
 import { TaskKeys, timedKey } from '../task/layout.js';
 import { parseSchedule } from '../task/records.js';
-import { measureOldestReadyAge } from './ready-age.js';
+import { measureLongestWait } from './ready-age.js';
 import type { KitSummary, TruncatedFigure } from './types.js';
 
-/** A schedule that is this late is not merely waiting for a worker's next check. */
-const scheduleOverdueAfterMs = 60_000;
+/** A schedule or task that is this late is not merely waiting for a worker's next check. */
+const overdueAfterMs = 60_000;
 /** A schedule is stored with its input, which can be large. */
 const scheduleBytesMax = 1_048_576;
 /** Finding out whether a task is blocked takes several reads, so fewer tasks are examined than are scanned. */
@@ -24,13 +24,14 @@ export async function summarizeQueue(
   const admin = new TaskAdmin(kv, prefix);
   const layout = new TaskKeys(prefix);
   const examinedMax = Math.ceil(scannedMax / scannedKeysPerExaminedTask);
-  const [{ counts, stuck }, blocked, { isPaused }, overdue] = await Promise.all([
+  const [{ counts, stuck }, blocked, { isPaused }, overdue, overdueTasks] = await Promise.all([
     admin.countsBounded(scannedMax),
     admin.countBlocked(examinedMax),
     admin.limits(),
-    countOverdueSchedules(kv, layout, nowMs - scheduleOverdueAfterMs, examinedMax),
+    countOverdueSchedules(kv, layout, nowMs - overdueAfterMs, examinedMax),
+    kv.count({ start: layout.delayed, end: timedKey(layout.delayed, nowMs - overdueAfterMs) }),
   ]);
-  const oldest = counts.ready === 0 ? { ageMs: 0, isTruncated: false } : await measureOldestReadyAge(kv, layout, nowMs);
+  const oldest = await measureLongestWait(kv, layout, counts, nowMs);
   const scans: [TruncatedFigure, { readonly isTruncated: boolean }][] = [
     ['stuck', stuck],
     ['blocked', blocked],
@@ -42,6 +43,9 @@ export async function summarizeQueue(
     prefix,
     // The two numbers are read at different revisions.
     ready: Math.max(0, counts.ready - stuck.ready),
+    running: Math.max(0, counts.running - stuck.running),
+    delayed: Math.max(0, counts.delayed - stuck.delayed),
+    overdueTasks: Math.min(overdueTasks, Math.max(0, counts.delayed - stuck.delayed)),
     stuck: counts.stuck,
     dead: counts.dead,
     blocked: blocked.count,

@@ -5,8 +5,9 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
 import { hasNeverRun } from '../task/first-run.js';
-import { queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/layout.js';
+import { parseTimedKey, queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/layout.js';
 import { parseQueueEntry, parseTaskRecord } from '../task/records.js';
+import type { TaskCounts } from '../task/types.js';
 
 export interface MeasuredAge {
   readonly ageMs: number;
@@ -19,7 +20,30 @@ const resolutionMs = 1_000;
 /** Each halving doubles the precision of a large age: five give about 3%. */
 const halvingsMax = 5;
 
-export async function measureOldestReadyAge(kv: Kvorum, layout: TaskKeys, nowMs: number): Promise<MeasuredAge> {
+/**
+ * The longest wait for a worker. Only a worker makes a due task ready, or one whose worker has died, so those count
+ * too. The time of a worker's death is unknown, so its task counts from its claim.
+ */
+export async function measureLongestWait(
+  kv: Kvorum,
+  layout: TaskKeys,
+  counts: TaskCounts,
+  nowMs: number,
+): Promise<MeasuredAge> {
+  const readFirst = (prefix: string): Promise<Entry[]> => kv.range({ prefix, limit: 1, keysOnly: true }).all();
+  const ages = counts.ready > 0 ? [await measureOldestReadyAge(kv, layout, nowMs)] : [];
+  const [next] = counts.delayed > 0 ? await readFirst(layout.delayed) : [];
+  if (next !== undefined)
+    ages.push({ ageMs: Math.floor(nowMs - parseTimedKey(layout.delayed, next.keyText).timeMs), isTruncated: false });
+  const [orphan] = counts.running > 0 && counts.workers === 0 ? await readFirst(layout.running) : [];
+  if (orphan !== undefined) ages.push(await measureRevisionAge(kv, orphan.modRevision, nowMs));
+  return {
+    ageMs: Math.max(0, ...ages.map(({ ageMs }) => ageMs)),
+    isTruncated: ages.some(({ isTruncated }) => isTruncated),
+  };
+}
+
+async function measureOldestReadyAge(kv: Kvorum, layout: TaskKeys, nowMs: number): Promise<MeasuredAge> {
   const readHead = (_: unknown, index: number): Promise<Entry[]> =>
     kv.range({ prefix: layout.partitionPrefix(index), limit: 1 }).all();
   const heads = (await Promise.all(Array.from({ length: queuePartitionCount }, readHead))).flat();

@@ -9,11 +9,16 @@ export interface KitSummary {
   readonly prefix: string;
   /** The tasks that wait for a worker, without stuck ones. For a log, the largest lag of a follower. */
   readonly ready: number;
+  /** Like `ready`, these two leave out the stuck tasks. */
+  readonly running?: number;
+  readonly delayed?: number;
+  /** The delayed tasks whose time passed more than a minute ago. Only a worker makes them ready. */
+  readonly overdueTasks?: number;
   readonly stuck?: number;
   readonly dead?: number;
   /** The tasks whose status has `blockedBy`. For a log, the followers that an event blocks. */
   readonly blocked: number;
-  /** How long the oldest ready task has been ready, or the oldest unhandled event has existed. 0 if there is none. */
+  /** The longest that a task has waited for a worker, or that an unhandled event has existed. 0 if there is none. */
   readonly oldestReadyAgeMs: number;
   /** The schedules whose time passed more than a minute ago. */
   readonly overdueSchedules?: number;

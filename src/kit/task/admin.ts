@@ -23,7 +23,7 @@ import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
 import { commitStateChange, type StateChangePlan, type TaskStore } from './state-change.js';
 import { readStatus } from './status.js';
-import { countBlocked, countStuck, type StuckCounts } from './stuck-and-blocked.js';
+import { countStuck, findBlocked, type StuckCounts } from './stuck-and-blocked.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,
@@ -115,8 +115,19 @@ export class TaskAdmin {
     return countStuck(this.#kv, this.#layout, scannedMax);
   }
 
-  countBlocked(scannedMax: number): Promise<{ count: number; isTruncated: boolean }> {
-    return countBlocked(this.#kv, this.#layout, scannedMax);
+  async countBlocked(scannedMax: number): Promise<{ count: number; isTruncated: boolean }> {
+    const { ids, isTruncated } = await findBlocked(this.#kv, this.#layout, scannedMax);
+    return { count: ids.length, isTruncated };
+  }
+
+  /** Like `listBounded`, for the tasks that `countBlocked` counts, in the order of their ids. */
+  async listBlocked(limit: number, scannedMax: number, afterKey = ''): ReturnType<TaskAdmin['listBounded']> {
+    const { recordPrefix } = this.#layout;
+    const { ids, isTruncated } = await findBlocked(this.#kv, this.#layout, scannedMax);
+    const remaining = ids.filter((id) => recordPrefix + id > afterKey).sort();
+    const statuses = await Promise.all(remaining.slice(0, limit).map((id) => this.status(id)));
+    const lastKey = remaining.length > limit ? `${recordPrefix}${remaining[limit - 1]}` : undefined;
+    return { tasks: statuses.flatMap((status) => status ?? []), more: isTruncated || lastKey !== undefined, lastKey };
   }
 
   limits(): Promise<QueueLimitStatus> {

@@ -18,7 +18,7 @@ import { rethrowAsFatal, JournalMismatch } from './errors.js';
 import { findDependentHolder } from './key-cycles.js';
 import { timedKey } from './layout.js';
 import { parseCounter } from './mailbox.js';
-import { recheckIntervalMs, storeUnreportedOutcomes } from './parent-check.js';
+import { nextCheckMs, storeUnreportedOutcomes } from './parent-check.js';
 import { encodeQueueEntry, noPayload, parseOutcome, type StoredOutcome } from './records.js';
 import type { QueueContext } from './settings.js';
 import { startersByTask, type NewTask, type TaskStarter } from './starter.js';
@@ -204,7 +204,7 @@ function suspendParent(
   starts?: readonly Step[],
 ): Promise<boolean> {
   const { mailbox, queueEntry } = claim;
-  const dueMs = queue.clusterClock.wallMs() + recheckIntervalMs;
+  const dueMs = nextCheckMs(wait.sinceMs, queue.clusterClock.wallMs());
   const wakeRecord: ParentWakeRecord = {
     idPrefix: wait.children.idPrefix,
     key: timedKey(queue.layout.delayed, dueMs, queueEntry.id),

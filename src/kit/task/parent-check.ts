@@ -16,7 +16,13 @@ import type { QueueContext } from './settings.js';
 import type { ChildTasks } from './types.js';
 
 /** This is below the shortest `keepMs`, so that the check still finds the record of a child that has ended. */
-export const recheckIntervalMs = 300_000;
+const recheckIntervalMsMax = 300_000;
+const recheckIntervalMsMin = 1_000;
+
+/** When to check a parent that has waited since `sinceMs`. The intervals double, with no count to store. */
+export function nextCheckMs(sinceMs: number, nowMs: number): number {
+  return nowMs + Math.min(recheckIntervalMsMin + Math.max(0, nowMs - sinceMs), recheckIntervalMsMax);
+}
 
 /** Checks the parents among these due entries of at/. Returns the entries that must become ready. */
 export async function postponeWaitingParents(queue: QueueContext, due: readonly Entry[]): Promise<Entry[]> {
@@ -62,13 +68,13 @@ async function postponeParent(
 ): Promise<boolean> {
   const stored = await kv.get(layout.recordPrefix + queueEntry.id);
   const record = stored && parseTaskRecord(stored);
-  const children = record?.header.waitingFor?.children;
+  const { children, sinceMs = 0 } = record?.header.waitingFor ?? {};
   if (record === undefined || children === undefined) return false;
   const mailbox = new Mailbox(layout, queueEntry.id, record.header.createdMs);
   // The record of a delayed task changes only together with its key in at/.
   const isUnmoved = { key: keyText, modRevision };
   await storeUnreportedOutcomes(kv, mailbox, children, (step) => kv.txn({ compare: [isUnmoved], success: [step] }));
-  const dueMs = clusterClock.wallMs() + recheckIntervalMs;
+  const dueMs = nextCheckMs(sinceMs, clusterClock.wallMs());
   const wake: ParentWakeRecord = {
     idPrefix: children.idPrefix,
     key: timedKey(layout.delayed, dueMs, queueEntry.id),

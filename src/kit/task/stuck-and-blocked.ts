@@ -51,11 +51,11 @@ export async function countStuck(kv: TaskStore, layout: TaskKeys, scannedMax: nu
  * Examines at most `scannedMax` tasks of each index, and at most that many children. The search for the tasks that they
  * wait for reads at most ten times as many keys.
  */
-export async function countBlocked(
+export async function findBlocked(
   kv: TaskStore,
   layout: TaskKeys,
   scannedMax: number,
-): Promise<{ count: number; isTruncated: boolean }> {
+): Promise<{ ids: string[]; isTruncated: boolean }> {
   const scanBudget = { keysLeft: scannedMax * searchedKeysPerTask };
   const blockers = new BlockerFinder(kv, scanBudget);
   const budget = { tasksLeft: scannedMax };
@@ -73,7 +73,7 @@ export async function countBlocked(
       forEachInBatches(page, (task) => examine(state, task));
     if (await scanQueueEntries(kv, { prefix: layout[state] }, scannedMax, onPage)) isTruncated = true;
   }
-  return { count: blockedIds.size, isTruncated: isTruncated || budget.tasksLeft < 0 || scanBudget.keysLeft < 0 };
+  return { ids: [...blockedIds], isTruncated: isTruncated || budget.tasksLeft < 0 || scanBudget.keysLeft < 0 };
 }
 
 interface ScannedTask {

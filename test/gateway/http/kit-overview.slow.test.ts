@@ -7,6 +7,8 @@ import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../../src/kit/index.js';
 // The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
 import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
+import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
+import { discoverKit } from '../../../src/kit/overview/discovery.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { compactAll } from '../../kit/faults.js';
@@ -95,6 +97,40 @@ test('a task is as old as its latest wake-up, and a compaction marks an age that
   await compactAll(kv);
   expect(await ageOf('waits/')).toEqual([0, ['oldestReadyAgeMs']]);
   expect(await ageOf('fresh/')).toEqual([50, []]);
+});
+
+test('tasks that are due, or whose worker has died, age while no worker runs', async () => {
+  for (const delayMs of [10_000, 10_000, 86_400_000])
+    await open('late/').start('x', { at: kv.clock.wallMs() + delayMs });
+  await kv.put('orphaned/run/a', JSON.stringify({ id: 'a', worker: 'gone' }));
+  expect(await summaryOf('late/')).toMatchObject({ delayed: 3, overdueTasks: 0, oldestReadyAgeMs: 0 });
+  await http.cluster.advance(80_000);
+  const about = (ms: number): unknown => expect.closeTo(ms, -4);
+  expect(await summaryOf('late/')).toMatchObject({ delayed: 3, overdueTasks: 2, oldestReadyAgeMs: about(70_000) });
+  expect(await summaryOf('orphaned/')).toMatchObject({ running: 1, oldestReadyAgeMs: about(80_000) });
+});
+
+test('the search finds queues of every name, also inside others and after many keys', async () => {
+  const prefixes = ['/', 'a//', 'app/mail.', 'jobs/', 'jobs/urgent/', 'jobs:', 'kvorum/own/', 'many/z-', 'é→'];
+  for (const prefix of prefixes) await open(prefix).start('x');
+  await kv.batch(Array.from({ length: 399 }, (_, n) => ({ put: `many/${n}`, value: '' })));
+  const direct = await discoverKit(createKeyTree(kv));
+  for (const { items, more } of [direct, await read<typeof direct>('/kit')])
+    expect([items.map(({ prefix }) => prefix).sort(), more]).toEqual([prefixes, false]);
+});
+
+test('the search says that it stopped early in an endless directory', async () => {
+  const list = (_prefix: string, length: number) =>
+    Promise.resolve(Array.from({ length }, (_, n) => ({ key: `${n}`, record: { leaseId: 0 } })));
+  expect(await discoverKit({ ...createKeyTree(kv), list })).toEqual({ items: [], more: true });
+});
+
+test('the blocked tasks are listed in pages', async () => {
+  await (await makeTrouble()).start('plain', { id: 'other', key: 'k' });
+  const target = '/kit/tasks?prefix=jobs/&state=blocked&limit=1';
+  const first = await read<{ next: string }>(target);
+  expect(first).toMatchObject({ tasks: [{ id: 'next', blockedBy: { id: 'dead' } }], more: true });
+  expect(await read(`${target}&after=${first.next}`)).toMatchObject({ tasks: [{ id: 'other' }], more: false });
 });
 
 test('a log shows its blocked followers and adds the queues of its handlers', async () => {

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
+import { nextCheckMs } from '../../../src/kit/task/parent-check.js';
 import { newerInputMessage } from '../../../src/kit/task/older-workers.js';
 import { iterations } from '../../iterations.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
@@ -383,6 +384,12 @@ describe('children', () => {
     await f.kv.batch([{ delete: entry!.key }, { putStamped: 'jobs/q/0/', value: entry!.value }]);
   }
 
+  test('are checked at intervals that double up to five minutes', () => {
+    let nowMs = 0;
+    const seconds = Array.from({ length: 11 }, () => (nowMs = nextCheckMs(0, nowMs)) / 1_000);
+    expect(seconds).toEqual([1, 3, 7, 15, 31, 63, 127, 255, 511, 811, 1_111]);
+  });
+
   test('that vanish count as missing', async () => {
     await using f = await setUp();
     f.jobs.work(fanOut(f));
@@ -468,8 +475,9 @@ describe('children', () => {
     const jobs = task(kv, 'jobs/', { input: z.string() });
     jobs.work(fanOut({ ...f, kv }));
     const handle = await jobs.start('ab');
-    await f.c.skip(300_000);
+    const startMs = f.c.now;
     expect(await handle.result(soon)).toEqual(['a', 'dead boom']);
+    expect(f.c.now - startMs).toBeLessThan(10_000);
   });
 
   test('whose results are too large together fail the parent', async () => {

@@ -12,7 +12,7 @@ import { addClientFlags, withClient, type ClientFlags } from '../../terminal/opt
 import { alignColumns, printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { parsePrefix } from './shared.js';
 
-type Figure = TruncatedFigure | 'dead';
+type Figure = TruncatedFigure | 'dead' | 'running' | 'delayed' | 'overdueTasks';
 
 const columns: readonly (readonly [title: string, figure: Figure])[] = [
   ['ready', 'ready'],
@@ -22,6 +22,9 @@ const columns: readonly (readonly [title: string, figure: Figure])[] = [
   ['oldest ready', 'oldestReadyAgeMs'],
   ['overdue schedules', 'overdueSchedules'],
   ['workers', 'workers'],
+  ['running', 'running'],
+  ['delayed', 'delayed'],
+  ['overdue tasks', 'overdueTasks'],
 ];
 
 export function addKitCommands(program: Command): void {
@@ -88,7 +91,7 @@ function formatFigure(summary: KitSummary, figure: Figure): string {
   const value = summary[figure];
   if (value === undefined) return '-';
   const text = figure === 'oldestReadyAgeMs' ? formatAge(value) : String(value);
-  return figure !== 'dead' && summary.truncated.includes(figure) ? `${text}+` : text;
+  return summary.truncated.some((one) => one === figure) ? `${text}+` : text;
 }
 
 function formatAge(ms: number): string {

@@ -28,7 +28,10 @@ export const prefixSchema = keySchema.describe('The key prefix that was passed t
 export const limitSchema = integerSchema(1, 1_000)
   .optional()
   .describe('The maximum number of items in the response. Default 100.');
-export const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
+export const listedStateSchema = z
+  .enum([...taskStates, 'blocked'], `must be one of ${taskStates.join(', ')}, blocked`)
+  .describe('With blocked, the tasks that have blockedBy, among the first 1,000 of each state.');
+const stateSchema = z.enum(taskStates, `must be one of ${taskStates.join(', ')}`);
 
 const errorFields = { name: z.string(), message: z.string(), code: z.string().optional() };
 export const errorSchema = openApiComponent(

@@ -18,7 +18,7 @@ import {
   nameSchema,
   nextCursorSchema,
   prefixSchema,
-  stateSchema,
+  listedStateSchema,
   taskSchema,
   taskValueSchema,
   waitSchema,
@@ -299,7 +299,7 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Count the tasks of a queue, and list those in one state',
     description:
       'One request searches 10,000 tasks of each index that can hold the state. If there are others, more is true.',
-    parameters: { prefix: prefixSchema, state: stateSchema, limit: limitSchema, after: afterCursorSchema },
+    parameters: { prefix: prefixSchema, state: listedStateSchema, limit: limitSchema, after: afterCursorSchema },
     responses: { 200: { description: 'The tasks.', schema: taskListSchema } },
     handle(context) {
       const given = context.parameters;
