@@ -130,6 +130,7 @@ test('scheduled backups survive an unusable or full directory and a restart, and
 describe('salvage', () => {
   const keys = Array.from({ length: 60 }, (_, at) => `key-${String(at).padStart(2, '0')}`);
   const valueOf = (key: string): string => `value of ${key}`.padEnd(5_000, '.');
+  const ttlKey = 'key-01';
   let original: string;
   let token: string;
 
@@ -137,7 +138,7 @@ describe('salvage', () => {
     const { kv, stop, dataDirectory } = await startOne({});
     await kv.put('key-30', 'outdated');
     for (const key of ['deleted', ...keys])
-      await kv.put(key, valueOf(key), key === 'key-01' ? { ttlMs: 86_400_000 } : {});
+      await kv.put(key, valueOf(key), key === ttlKey ? { ttlMs: 86_400_000 } : {});
     await kv.delete('deleted');
     await kv.access.putUser({ name: 'admin', roles: ['root'] });
     ({ token } = await kv.access.createToken('admin'));
@@ -254,13 +255,14 @@ describe('salvage', () => {
     expect(header.isAccessEnabled).toBe(true);
   });
 
-  test('access control is dropped only on request, and lost heads lose no key', async () => {
+  test('access control is dropped only on request, and lost heads lose no permanent key', async () => {
     const directory = corruptCopy(inMain, inLog);
     await expect(salvage(directory)).rejects.toThrow('--without-access-control');
     const { header, bytes } = await salvage(directory, true);
     expect(header.salvage?.isAccessLost).toBe(true);
     const { kv } = await startOne({}, { restore: Readable.from([bytes]), acceptDataLoss: true });
-    for (const key of keys) expect((await kv.get(key))?.text()).toBe(valueOf(key));
+    expect(header.salvage?.lost.join()).toContain('the deadlines of keys with a TTL');
+    for (const key of keys) if (key !== ttlKey) expect((await kv.get(key))?.text()).toBe(valueOf(key));
     expect(await kv.get('deleted')).toBeUndefined();
   });
 

@@ -95,6 +95,12 @@ export async function salvageStore(
     ...(applied && (await salvageTtlLeases(records, applied))),
   };
   const access = applied && (await readVerifiedAccess(records, applied));
+  // The hash that proves the access table complete covers the leases too.
+  if (access === undefined && state.formatLevel >= currentFormatSupport.commandLevels.ttlLease) {
+    report.addLoss(
+      'possibly the deadlines of keys with a TTL: a restore drops such keys, and export --from-backup --leased reads them',
+    );
+  }
   return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: readSelectedVersions(records) };
 }
 
