@@ -673,6 +673,28 @@ tests:
     alert_rule_test:
       - { alertname: KvorumQuotaReached, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumLeasesNearLimit fires
+    interval: 1m
+    input_series:
+      - series: kvorum_lease_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.8+0x30
+    alert_rule_test:
+      - { alertname: KvorumLeasesNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumLeasesNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The leases and expiring keys of kvorum are near a limit.
+              runbook: docs/operations/runbook.md#kvorumleasesnearlimit
+  - name: KvorumLeasesNearLimit stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_lease_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.79+0x30
+    alert_rule_test:
+      - { alertname: KvorumLeasesNearLimit, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumBackupFailing fires
     interval: 1m
     input_series:

@@ -230,6 +230,16 @@ groups:
           summary: The store of {{ $labels.job }} is at its quota.
           runbook: docs/operations/runbook.md#kvorumquotareached
 
+      - alert: KvorumLeasesNearLimit
+        expr: >-
+          max by (job, namespace) (kvorum_lease_usage_ratio) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The leases and expiring keys of {{ $labels.job }} are near a limit.
+          runbook: docs/operations/runbook.md#kvorumleasesnearlimit
+
       - alert: KvorumBackupFailing
         expr: kvorum_backup_failing == 1
         for: 1m
