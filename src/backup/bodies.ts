@@ -28,6 +28,11 @@ export interface BackupTotals {
 
 export const zeroTotals: BackupTotals = { versions: 0, deletions: 0, revisionTimes: 0, bytes: 0 };
 
+/** The totals in the unit of the header's `estimatedBytes`. */
+export function estimatedBytesOf({ versions, deletions, bytes }: BackupTotals): number {
+  return bytes + 64 * (versions + deletions);
+}
+
 const putVersionTag = 1;
 const deleteVersionTag = 2;
 const versionHeaderBytes = 15;

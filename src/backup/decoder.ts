@@ -19,7 +19,14 @@ import {
   zeroTotals,
   type BackupTotals,
 } from './bodies.js';
-import { bodyBytesMax, corruptBackupError, FrameReader, type Frame, type FrameKind } from './frames.js';
+import {
+  bodyBytesMax,
+  bodyBytesTarget,
+  corruptBackupError,
+  FrameReader,
+  type Frame,
+  type FrameKind,
+} from './frames.js';
 import { decodeHeader, type BackupHeader } from './header.js';
 
 export type BackupPart =
@@ -170,7 +177,9 @@ function decodeBody<Decoded extends object>(frame: Frame, decode: (body: Buffer)
 function unpackBody({ compression, body }: Frame): Buffer | string {
   if (compression === 'plain') return asBuffer(body);
   try {
-    return inflateRawSync(body, { maxOutputLength: bodyBytesMax });
+    // A body that fits in one chunk is not copied. Deflate shrinks a body about a thousandfold at most.
+    const chunkSize = Math.min(bodyBytesTarget, 1_024 * body.length) + 64;
+    return inflateRawSync(body, { maxOutputLength: bodyBytesMax, chunkSize });
   } catch {
     return 'a compressed frame cannot be decompressed';
   }

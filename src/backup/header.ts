@@ -72,6 +72,8 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   wallTimeMs: isCount,
   historyStartMs: (value) => value === undefined || isCount(value),
   historyEndMs: (value) => value === undefined || isCount(value),
+  unthinnedSinceMs: (value) => value === undefined || isCount(value),
+  estimatedBytes: (value) => value === undefined || isCount(value),
   savedMs: isCount,
   contentHash: (value) => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value),
   supersededBytes: isCount,

@@ -198,6 +198,11 @@ export class StateMachine {
     return this.tables.revisionTimes.latestAtOrBefore(clusterTimeMs, revision);
   }
 
+  /** A cluster time after which the revision timestamps were not thinned out. It differs between nodes. */
+  get unthinnedSinceMs(): number {
+    return this.tables.revisionTimes.unthinnedSinceMs;
+  }
+
   /** The earliest revision timestamp by which `supersededBytes` had been superseded. */
   firstRevisionTimeSuperseding(supersededBytes: number): RevisionTime | undefined {
     return this.tables.revisionTimes.firstSuperseding(supersededBytes);
@@ -604,6 +609,7 @@ export class StateMachine {
       this.memtables.countCache.journal.completeAfterRevision = applied.revision;
       this.txn.compactedRevision = applied.compactedRevision;
       this.txn.supersededBytes = applied.supersededBytes;
+      this.tables.revisionTimes.unthinnedSinceMs = applied.clusterTimeMs;
       this.gc.beginPass(decodeGcProgress(this.store.getSync(gcProgressKey)));
       this.txn.contentHash.set(applied.contentHashHigh, applied.contentHashLow);
     }

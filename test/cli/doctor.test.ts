@@ -154,6 +154,11 @@ test.each<[string, Changes, RegExp[]]>([
   ['descriptor shortages', { metrics: { kvorum_descriptor_shortages_total: 1 } }, [/^warning file-limits n1/]],
   ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 60\.0 s ahead/]],
   ['a wrong local clock', { all: minuteAhead }, [/^warning clocks null the clock of this machine is 60\.0 s behind/]],
+  [
+    'a logged time that is ahead',
+    { metrics: { kvorum_logged_time_ahead_seconds: day } },
+    [/^warning clocks n1 the time in its log is 24 hours ahead/],
+  ],
   ['an imprecise clock', { node: { clockOffset: { minMs: 0, maxMs: 5_000 } } }, []],
   ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
   ['a round trip that the timeout allows', { metrics: { ...roundTrip, kvorum_raft_election_timeout_seconds: 4 } }, []],

@@ -179,7 +179,14 @@ function recordWrites(count: number, pauseMs: (at: number) => number, stoppedMs:
   const times: RevisionTime[] = operations.flatMap((operation) =>
     operation.type === 'put' ? revisionTimeRecord.decode(operation.key, operation.value) : [],
   );
-  const state = { revision: count, compactedRevision: 0, clusterTimeMs, wallTimeMs, supersededBytes: 0 };
+  const state = {
+    revision: count,
+    compactedRevision: 0,
+    clusterTimeMs,
+    wallTimeMs,
+    supersededBytes: 0,
+    unthinnedSinceMs: table.unthinnedSinceMs,
+  };
   return { state, times, writtenMs, timeline: new RevisionTimeline(state, times) };
 }
 
@@ -191,18 +198,21 @@ describe('the revision of a time', () => {
   ])('includes no later write after the timestamps were thinned: writes %s', (_name, pauses) => {
     const random = new Prng(1);
     const pause = (): number => random.pick(pauses);
-    const { timeline, writtenMs, times } = recordWrites(30_000, pause, () => (random.chance(0.005) ? 5_000 : 0));
+    const { state, timeline, writtenMs, times } = recordWrites(30_000, pause, () => (random.chance(0.005) ? 5_000 : 0));
     expect(times.length).toBeLessThan(8_193);
     const spans = writtenMs.flatMap((atMs, revision) => (revision % 11 === 1 ? [{ atMs, revision }] : []));
-    const late = spans.filter(({ atMs, revision }) => (timeline.revisionBefore(atMs) ?? 0) >= revision);
-    expect(late).toEqual([]);
+    for (const each of [timeline, new RevisionTimeline({ ...state, unthinnedSinceMs: Infinity }, times)]) {
+      const late = spans.filter(({ atMs, revision }) => (each.revisionBefore(atMs) ?? 0) >= revision);
+      expect(late).toEqual([]);
+    }
   });
 
   test.each([
     ['in a young cluster', 300, (at: number) => (at % 3 === 0 ? 600_000 : 100)],
     ['in a busy cluster', 20_000, (at: number) => (at % 3_000 === 0 ? 120_000 : 150)],
   ])('includes a whole burst that ended a second earlier, %s', (_name, count, pause) => {
-    const { timeline, writtenMs } = recordWrites(count, pause);
+    const { state, times, writtenMs } = recordWrites(count, pause);
+    const timeline = new RevisionTimeline({ ...state, unthinnedSinceMs: Infinity }, times);
     for (let revision = 1; revision <= count; revision++) {
       const atMs = (writtenMs[revision] ?? 0) + 1_000;
       if ((writtenMs[revision + 1] ?? Infinity) > atMs) expect(timeline.revisionBefore(atMs)).toBe(revision);

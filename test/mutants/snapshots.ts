@@ -168,7 +168,7 @@ export const snapshotMutants: readonly Mutant[] = [
     edits: [
       {
         file: receiver,
-        find: 'queuedChunks.slice(incoming.ackedSequence - written, batchChunksMax)',
+        find: 'queuedChunks.slice(incoming.ackedSequence - written, incoming.batchChunksMax)',
         replace: 'queuedChunks.slice(incoming.ackedSequence - written)',
       },
     ],

@@ -149,11 +149,11 @@ describe('an online backup', () => {
     const reader = world.open();
     world.confirm();
     world.settle();
-    // The applied record, the TTL leases, the revision timestamps and their end, and the start of history.
-    expect(pages).toBe(5);
+    // The applied record, the TTL leases, the revision timestamps and their end, the size, and the start of history.
+    expect(pages).toBe(6);
     readAll(world, reader);
     expect(keysOf(reader)).toHaveLength(3_000);
-    expect(pages).toBeGreaterThan(6);
+    expect(pages).toBeGreaterThan(7);
   });
 
   test('stops the node when the store is corrupt', () => {

@@ -11,6 +11,8 @@ import { encryptBackup } from '../../src/backup/encryption.js';
 import { BlockSpool } from '../../src/backup/block-spool.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import { coverageLines, gapsBefore } from '../../src/cli/backups/coverage.js';
+import { restoreRevisionOffset } from '../../src/kv/backup/revision-offset.js';
+import type { ClientOperation } from '../../src/kv/commands.js';
 import { readBackupSummary } from '../../src/server/backup/catalog.js';
 import { readKeysAtRevision, type KeysQuery, type SavedEntry } from '../../src/server/backup/keys-at-revision.js';
 import { openBackupAtMoment } from '../../src/server/backup/moment-source.js';
@@ -19,7 +21,7 @@ import { openBackupToRestore, type RestoreSourceOptions } from '../../src/server
 import { backupOf, header } from '../backup/samples.js';
 import { unpackFixture } from '../compat/fixtures.js';
 import { save } from '../kv/backup-source.js';
-import { Bench, command, del, put } from '../kv/helpers.js';
+import { Bench, command, del, openMachine, put } from '../kv/helpers.js';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-moment-'));
 const { signal } = new AbortController();
@@ -148,6 +150,72 @@ test('backups of several clusters need the name of one, and the revisions rise a
   const options = { revision: 5, sourceCluster: 'bbbb' };
   expect(await choose(directory, options)).toMatchObject({ file: '10.backup', newestRevision: 2e15 });
   await expect(choose(directory, { ...options, shortRevisions: true })).rejects.toThrow('below 10^14');
+});
+
+test.each([false, true])(
+  "another cluster's backup needs no margin if it kept to the clock; short: %s",
+  async (shortRevisions) => {
+    const nowMs = 1_900_000_000_000;
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(nowMs);
+    onTestFinished(() => clock.mockRestore());
+    const revision = 9 + restoreRevisionOffset({ ...header, revision: 9 }, nowMs - 5 * minuteMs, { shortRevisions });
+    const newestRevisionIfSaved = async (minutesAgo: number): Promise<unknown> => {
+      const other = { ...header, clusterId: 'c'.repeat(32), revision, savedMs: nowMs - minutesAgo * minuteMs };
+      const directory = directoryOf({ ...history, 'other.backup': backupOf([], other) });
+      return (await choose(directory, { revision: 5, sourceCluster: 'bbbb', shortRevisions })).newestRevision;
+    };
+    expect(await newestRevisionIfSaved(5)).toBe(30);
+    // The other cluster was ahead of its clock, or this machine's clock is behind.
+    expect(await newestRevisionIfSaved(6)).toBe(revision);
+    expect(await newestRevisionIfSaved(-1)).toBe(revision);
+  },
+);
+
+test('a time is refused if the logged time was ahead, and a revision is not', async () => {
+  const file = join(directoryOf(saveHistory({ savedMs: 5 * minuteMs })), '10.backup');
+  await expect(choose(file, { time: at(4.5) })).rejects.toThrow('the clock of a node was wrong: use --revision');
+  expect(await choose(file, { revision: 4 })).toMatchObject({ revision: 4 });
+});
+
+test('an old batch is restored whole or refused', async () => {
+  const bench = new Bench();
+  const writeAt = (minute: number, ...operations: ClientOperation[]): void => {
+    bench.nowMs = minute * minuteMs;
+    for (const [i, operation] of operations.entries())
+      bench.one(command(operation, i + 1, { session: `s${minute}`, created: bench.nowMs }));
+  };
+  const restore = (fields: Partial<BackupHeader> = {}): Promise<unknown> => {
+    bench.write();
+    const { state, parts } = save(bench.store);
+    const directory = directoryOf({
+      'a.backup': backupOf(parts, { ...header, ...state, savedMs: bench.nowMs, ...fields }),
+    });
+    return choose(directory, { time: at(1_007) });
+  };
+  writeAt(1_000, { kind: 'raiseRevision', revision: 10_000 }, put('first', '1'));
+  writeAt(1_003, put('a', '1'), put('b', '1'), put('c', '1'));
+  const { revision } = bench.machine;
+  writeAt(1_008, del('a'));
+  writeAt(1_020, put('d', '1'));
+  expect(await restore()).toMatchObject({ revision });
+  // Compacted history may have filled the table of times. Only a node that has run since then knows.
+  writeAt(1_021, { kind: 'compact', revision: revision - 3 });
+  await expect(restore()).rejects.toThrow(`use --revision; ${revision} was the last revision before ${at(1_008)}`);
+  expect(await restore({ unthinnedSinceMs: bench.machine.unthinnedSinceMs })).toMatchObject({ revision });
+  expect(openMachine(bench.store).unthinnedSinceMs).toBe(bench.nowMs);
+});
+
+test('a restore reports both passes over the file', async () => {
+  const onProgress = vi.fn();
+  const totalBytes = history['10.backup']?.length;
+  const { backup } = await openBackupToRestore([directoryOf(history)], directoryOf({}), signal, {
+    revision: 5,
+    onProgress,
+  });
+  await buffer(backup).finally(() => backup.close());
+  expect(onProgress.mock.calls).toEqual(
+    [true, false].map((isVerifying) => [{ isVerifying, readBytes: totalBytes, totalBytes }]),
+  );
 });
 
 test('a backup without history has only its own moment', async () => {

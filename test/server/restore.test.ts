@@ -109,6 +109,19 @@ describe('a restore', () => {
     }
   });
 
+  test('fails whichever batch fails, although it builds the next one meanwhile', () => {
+    const whole = new World();
+    whole.restore(backup, backup.length);
+    for (let failing = 1; failing < whole.stores.batches; failing++) {
+      const world = new World();
+      world.stores.onBatch = () => {
+        if (world.stores.batches + 1 === failing) world.stores.batchError = new KvorumError('DISK', 'the disk is full');
+      };
+      expect(world.restore(backup, backup.length)).toMatchObject({ code: 'DISK' });
+      expect([...world.stores.stores.keys()]).toEqual([]);
+    }
+  });
+
   test('reports a disk failure, and leaves nothing', () => {
     const world = new World();
     world.stores.batchError = new KvorumError('DISK', 'the disk is full');

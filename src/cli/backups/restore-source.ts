@@ -7,6 +7,7 @@ import { printMessage } from '../terminal/output.js';
 import type { IdentityFlags } from './key-options.js';
 import { readIdentities } from './keys.js';
 import type { RestoreMomentFlags } from './moment-options.js';
+import { createRestoreReporter } from './restore-progress.js';
 
 export interface RestoreSourceFlags extends IdentityFlags, RestoreMomentFlags {
   readonly acceptDataLoss?: boolean;
@@ -21,7 +22,8 @@ export async function openRestoreSource(
   const { revision, time, sourceCluster, shortRevisions, acceptDataLoss } = flags;
   const identities = await readIdentities(flags);
   const warn = (message: string): void => printMessage(`warning: ${message}`);
-  const options = { revision, time, sourceCluster, shortRevisions, acceptDataLoss, identities, warn };
+  const onProgress = createRestoreReporter(printMessage, () => performance.now());
+  const options = { revision, time, sourceCluster, shortRevisions, acceptDataLoss, identities, warn, onProgress };
   return openBackupToRestore(paths, dataDirectory, signal, options);
 }
 

@@ -1,20 +1,24 @@
-// `kvorum backup saveBackup`: writes a backup of a running node, or of a stopped node's data directory, to a file
+// `kvorum backup save`: writes a backup of a running node, or of a stopped node's data directory, to a file
 // or stdout. The file appears atomically, and only if the backup can be restored.
 
 import { createHash, randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
+import { estimatedBytesOf } from '../../backup/bodies.js';
 import { BackupCompressor } from '../../backup/compressor.js';
 import { encryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError, type BackupHeader } from '../../client/index.js';
 import { toJsonLine } from '../../base/escapes.js';
+import { describeProgress, ProgressMeter } from '../../base/progress-meter.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { formatBytes, printMessage, writeData, writeJson, writeLine } from '../terminal/output.js';
-import { progressBar, Progress } from '../terminal/progress.js';
+import { Progress } from '../terminal/progress.js';
 import { backupToJson, describeContents } from './description.js';
 import { AtomicFile } from './atomic-file.js';
+
+const progressLineIntervalMs = 5_000;
 
 /** The byte stream of a backup, with its header. */
 export interface BackupSource extends AsyncIterable<Uint8Array> {
@@ -109,6 +113,16 @@ export function chooseScratchDirectory({ file = 'kvorum', recipients }: SaveOpti
   return `${file}.partial.${createHash('sha256').update(resolve(dataDirectory)).digest('hex').slice(0, 8)}`;
 }
 
+/** From 0 to 1. Revisions are a poor measure, because they differ in size, so they serve only if the size is unknown. */
+export function estimateShareRead(
+  { estimatedBytes, revision, compactedRevision, currentOnly }: BackupHeader,
+  { totalsRead, lastRevisionRead }: Omit<BackupVerifier['progress'], 'bytesRead'>,
+): number {
+  if (estimatedBytes !== undefined) return estimatedBytesOf(totalsRead) / Math.max(1, estimatedBytes);
+  const first = currentOnly ? 0 : compactedRevision;
+  return Math.max(0, lastRevisionRead - first) / Math.max(1, revision - first);
+}
+
 /** Yields the compressed backup. It rejects before the last frame if the backup cannot be restored. */
 async function* verifyAndCompress(
   source: BackupSource,
@@ -119,8 +133,13 @@ async function* verifyAndCompress(
   const packer = new BackupCompressor();
   const startedMs = performance.now();
   const { header } = source;
-  const detail = (): string => `${progressBar(read.lastRevisionRead, header.revision)} ${formatBytes(read.bytesRead)}`;
-  const progress = json ? undefined : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail);
+  const meter = new ProgressMeter();
+  meter.update(0, 1, startedMs);
+  const detail = (): string =>
+    `is at ${describeProgress(meter.update(estimateShareRead(header, read), 1, performance.now()))}, ${formatBytes(read.bytesRead)}`;
+  const progress = json
+    ? undefined
+    : new Progress(`revision ${header.revision} of node ${header.nodeId}`, detail, progressLineIntervalMs);
   try {
     for await (const given of source) {
       // A source that reads a data directory does not observe the signal itself.

@@ -70,6 +70,7 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
     throw new UsageError('--without-access-control can be used only with --salvage');
   }
   checkTarget(file);
+  await tuneGarbageCollection();
   const recipients = await (await import('../backups/keys.js')).readRecipients(file, flags);
   failOnStdoutWriteError();
   await runInterruptibly(async ({ signal }) => {
@@ -81,6 +82,12 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
     const { saveOnlineBackup } = await import('../backups/save-online.js');
     return withClient(flags, (client) => saveOnlineBackup(client, { from, currentOnly, timeoutMs }, options));
   });
+}
+
+/** By default, the buffers that pass through these commands start one full collection after another. */
+async function tuneGarbageCollection(): Promise<void> {
+  if ('Bun' in globalThis || 'Deno' in globalThis) return;
+  (await import('../../server/resources/heap-growth.js')).limitHeapGrowth(process.execArgv);
 }
 
 const filesHelp = 'backup files, or directories of them; backups of the same cluster are listed newest first';
@@ -138,6 +145,7 @@ function addRestoreCommand(backup: Command): void {
     .addOption(fileOption('--cert <file>', 'with --once: a client certificate for the other nodes', 'KVORUM_CERT'))
     .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'));
   addRestoreMomentFlags(command).action(async (path: string, flags: RestoreFlags) => {
+    await tuneGarbageCollection();
     const { runRestore: restore } = await import('./backup-restore.js');
     await runInterruptibly(({ signal }) => restore([path], flags, signal, readInitialAccess));
   });

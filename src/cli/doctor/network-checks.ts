@@ -29,18 +29,29 @@ export function checkClocks({ nodes }: ClusterObservation): CheckResult {
       'Enable NTP on that machine, and check it with timedatectl. Certificates, token expiry and revision-at depend on the wall clock.';
     return [warningProblem(message, advice)];
   };
-  const { summary, problems } = checkEachNode(nodes, ({ clockOffset }) => {
+  const { summary, problems } = checkEachNode(nodes, ({ clockOffset, metrics }) => {
     if (clockOffset === undefined) return undefined;
     const tenths = Math.round(midpointMs(clockOffset) / 100);
     return {
       measurement: `${tenths < 0 ? '-' : '+'}${Math.abs(tenths / 10).toFixed(1)} s`,
-      problems: problemsOf('its clock', clockOffset),
+      problems: [
+        ...problemsOf('its clock', clockOffset),
+        ...loggedTimeProblems(1_000 * (metrics?.value('kvorum_logged_time_ahead_seconds') ?? 0)),
+      ],
     };
   });
   return {
     summary: summary === undefined ? undefined : `relative to this machine: ${summary}`,
     problems: [...problems, ...problemsOf('the clock of this machine', localClockOffset)],
   };
+}
+
+function loggedTimeProblems(aheadMs: number): Problem[] {
+  if (aheadMs <= clockSkewMsMax) return [];
+  const message = `the time in its log is ${formatDuration(aheadMs)} ahead of its clock`;
+  const advice =
+    "If its clock is right, a leader's clock was ahead. Writes get the logged time until the real time reaches it, so restore the moments of that period with --revision instead of --time.";
+  return [warningProblem(message, advice)];
 }
 
 const certificateWarningMs = 14 * dayMs;

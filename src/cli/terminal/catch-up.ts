@@ -29,7 +29,7 @@ export interface CatchUpEnv {
 export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise<void> {
   // Under write load the node always lags slightly, so the goal is the leader's index at the previous poll.
   let goal = Infinity;
-  const logMeter = new ProgressMeter();
+  let logMeter = new ProgressMeter();
   for (let polls = 0; ; polls++) {
     const now = await sample();
     if (now === undefined) return;
@@ -38,7 +38,12 @@ export async function showCatchUp({ sample, wait, report }: CatchUpEnv): Promise
       return;
     }
     goal = Math.max(1, now.commitIndex + now.entriesBehind);
-    const logProgress = now.appliedIndex === 0 ? undefined : logMeter.update(now.appliedIndex, goal, polls * pollMs);
+    // The jump of the index at the end of a snapshot says nothing about the speed of the log.
+    if (now.snapshotProgress !== undefined) logMeter = new ProgressMeter();
+    const logProgress =
+      now.appliedIndex === 0 || now.snapshotProgress !== undefined
+        ? undefined
+        : logMeter.update(now.appliedIndex, goal, polls * pollMs);
     if (polls % pollsPerProgressLine === 1) report(formatProgress(now, goal, now.snapshotProgress ?? logProgress));
     await wait(pollMs);
   }

@@ -1,11 +1,10 @@
 // A progress indicator on stderr. On a terminal it is redrawn in place. Elsewhere it prints one line per
-// minute, to keep long logs readable.
+// minute by default, to keep long logs readable.
 
 import { escapeControls } from '../../base/escapes.js';
 import { printMessage } from './output.js';
 
 const redrawIntervalMs = 100;
-const plainLogIntervalMs = 60_000;
 
 export class Progress {
   private readonly isTerminal = process.stderr.isTTY;
@@ -15,7 +14,7 @@ export class Progress {
   private isDrawn = false;
 
   /** Shows `name` followed by the current result of `getDetailText`, until `end` is called. */
-  constructor(name: string, getDetailText: () => string) {
+  constructor(name: string, getDetailText: () => string, plainLogIntervalMs = 60_000) {
     this.name = name;
     this.getDetailText = getDetailText;
     if (!this.isTerminal) printMessage(name);

@@ -11,7 +11,7 @@ import { recordKinds } from '../record-kinds.js';
 import {
   accessPrefix,
   prefixRange,
-  historyPageRange,
+  historyRangeAfter,
   revisionTimePrefix,
   ttlLeasePrefix,
   versionKey,
@@ -20,6 +20,7 @@ import {
   type GcProgress,
   type Version,
 } from '../records/schema.js';
+import { sizeKey, sizeRecord } from '../records/size-record.js';
 import { readStoreViewMetadata } from '../snapshot/reader.js';
 import { formatHashHex } from '../state-hash.js';
 import type { StoreRecord, StoreView } from '../store.js';
@@ -32,9 +33,12 @@ import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
+/** A read takes several ticks of the event loop, whatever its size, so small pages would be slow on a busy node. */
+const pageBytesMax = 1_048_576;
+const pageRecordsMax = 1_024;
 /**
  * The page size when only current versions are wanted. Checking this many versions takes about two
- * milliseconds, as long as decoding a history page.
+ * milliseconds.
  */
 const currentOnlyPageRecordsMax = 256;
 
@@ -100,7 +104,7 @@ export class BackupStateReader {
     }
     const range =
       phase === 'versions'
-        ? historyPageRange(this.position, revision)
+        ? { ...historyRangeAfter(this.position, revision, pageRecordsMax), bytesMax: pageBytesMax }
         : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
     const limit = this.currentOnly ? currentOnlyPageRecordsMax : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {
@@ -133,7 +137,7 @@ export class BackupStateReader {
     readTtlLeases(this.view, known.clusterTimeMs, (error, ttlLeases) => {
       if (error !== undefined) return done(error, undefined);
       const state = ttlLeases === '' ? known : { ...known, ttlLeases };
-      if (this.currentOnly) this.readAccess(state, done);
+      if (this.currentOnly) this.readSize(state, 0, done);
       else this.readHistoryStart(state, done);
     });
   }
@@ -142,7 +146,24 @@ export class BackupStateReader {
   private readHistoryStart(state: SavedState, done: StateCallback): void {
     readRevisionTimes(this.view, (error, times) => {
       if (error !== undefined) return done(error, undefined);
-      this.readAccess({ ...state, historyStartMs: new RevisionTimeline(state, times).startMs }, done);
+      const historyBytes = state.supersededBytes - (times[0] ?? state).supersededBytes;
+      this.readSize({ ...state, historyStartMs: new RevisionTimeline(state, times).startMs }, historyBytes, done);
+    });
+  }
+
+  /** The estimate is only for display, so a size record that is missing or corrupt does not stop the backup. */
+  private readSize(known: SavedState, historyBytes: number, done: StateCallback): void {
+    this.view.fetchRange({ start: sizeKey, end: `${sizeKey}\x00`, limit: 1, reverse: false }, (error, [record]) => {
+      if (error !== undefined) return done(error, undefined);
+      let state = known;
+      catchKvorumError(() => {
+        if (record === undefined) return;
+        state = {
+          ...known,
+          estimatedBytes: sizeRecord.decode(sizeKey, record.value).dataBytes + Math.max(0, historyBytes),
+        };
+      });
+      this.readAccess(state, done);
     });
   }
 

@@ -3,6 +3,7 @@
 import type { Revision } from '../commands.js';
 import {
   checkShortRevision,
+  revisionBumpUnit,
   revisionMarginAfterLoss,
   revisionMarginMin,
   roundUpToBumpUnit,
@@ -32,4 +33,19 @@ export function restoreRevisionOffset(
   const offset = keepsRevisions ? 0 : Math.max(aboveIssued, aboveNewest, marginAfterLoss(revision, wallTimeMs));
   if (shortRevisions) checkShortRevision(revision + offset);
   return offset;
+}
+
+/**
+ * Whether the clock alone puts a restore at `wallTimeMs` above the cluster that saved this backup. That holds if the
+ * cluster was no further than a restore at the time of its backup would have been, because it writes more slowly than
+ * the clock counts.
+ */
+export function isBelowClockRule(
+  { revision, savedMs }: { readonly revision: Revision; readonly savedMs: number },
+  wallTimeMs: number,
+  shortRevisions = false,
+): boolean {
+  const marginAfterLoss = shortRevisions ? shortRevisionMarginAfterLoss : revisionMarginAfterLoss;
+  const wasWithinRule = revision < marginAfterLoss(0, savedMs) + revisionBumpUnit;
+  return wasWithinRule && savedMs <= wallTimeMs && revision < marginAfterLoss(0, wallTimeMs);
 }

@@ -20,6 +20,10 @@ export interface SavedState {
    * without history, and in those of releases before 0.4.0.
    */
   readonly historyStartMs?: number;
+  /** A cluster time after which the revision timestamps were not thinned out. Absent if the node did not know one. */
+  readonly unthinnedSinceMs?: number;
+  /** About the size of the backup's keys and values, plus 64 bytes per version. Absent if it was not known. */
+  readonly estimatedBytes?: number;
   /** The hash of all live records, which members also compare, as 16 hexadecimal digits. */
   readonly contentHash: string;
   /** The estimated size of all versions ever superseded. */

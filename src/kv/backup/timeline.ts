@@ -5,6 +5,7 @@
 // errs late. This file counts a revision as written only once that is certain.
 
 import type { Revision } from '../commands.js';
+import { revisionMarginMin } from '../revision-gaps.js';
 import {
   downsamplingResolution,
   revisionTimeIntervalMs,
@@ -25,7 +26,7 @@ export interface RevisionSpan {
 
 type TimelineState = Pick<
   SavedState,
-  'revision' | 'compactedRevision' | 'clusterTimeMs' | 'wallTimeMs' | 'supersededBytes'
+  'revision' | 'compactedRevision' | 'clusterTimeMs' | 'wallTimeMs' | 'supersededBytes' | 'unthinnedSinceMs'
 >;
 
 export class RevisionTimeline {
@@ -94,19 +95,37 @@ export class RevisionTimeline {
 }
 
 /**
- * An upper bound of the cluster time at which the table was last thinned. The table does not record that time, but
+ * An upper bound of the cluster time at which the table was last thinned. A node knows that only since its start, but
  * thinning leaves neighbours at least 1/500 of their age apart, so a closer pair was younger then, or did not exist.
  * The first timestamp is kept at any distance.
  */
 function latestPossibleThinningMs(state: TimelineState, times: readonly RevisionTime[]): number {
   // Each timestamp has a revision of its own, so the table has never been full.
   if (state.revision <= revisionTimesMax) return -Infinity;
-  let latestMs = state.clusterTimeMs;
+  if (timestampCountMax(state, times) <= revisionTimesMax) return -Infinity;
+  let latestMs = Math.min(state.clusterTimeMs, state.unthinnedSinceMs ?? Infinity);
   for (const [at, { clusterTimeMs }] of times.entries()) {
     const distanceMs = (times[at + 1]?.clusterTimeMs ?? Infinity) - clusterTimeMs;
     if (at > 0) latestMs = Math.min(latestMs, clusterTimeMs + downsamplingResolution * distanceMs);
   }
   return latestMs;
+}
+
+/** An upper bound of the timestamps that the cluster has ever recorded. Each takes a revision and a second. */
+function timestampCountMax(state: TimelineState, times: readonly RevisionTime[]): number {
+  const [first] = times;
+  if (first === undefined) return 0;
+  // The wall time of compacted history is unknown, so its cluster time counts twice.
+  let count =
+    state.compactedRevision === 0 ? 0 : Math.min(first.revision, (2 * first.clusterTimeMs) / revisionTimeIntervalMs);
+  for (const [at, time] of times.entries()) {
+    const end = times[at + 1] ?? state;
+    const durationMs = Math.max(end.clusterTimeMs - time.clusterTimeMs, end.wallTimeMs - time.wallTimeMs);
+    // A restore to a past moment has dropped the later revisions, which may have filled the table.
+    const revisions = first.revision < revisionMarginMin ? end.revision - time.revision : Infinity;
+    count += Math.min(revisions, 1 + durationMs / revisionTimeIntervalMs);
+  }
+  return count;
 }
 
 /**

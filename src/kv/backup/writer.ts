@@ -66,7 +66,7 @@ export const revisionBumpStep = revisionBumpUnit;
  * How far a restore advances cluster time. The jump exceeds a session's TTL plus the time by which a
  * session's creation may be ahead of cluster time, so all old sessions expire.
  */
-const clusterTimeJumpMs = kvLimits.sessionTtlMs + kvLimits.sessionAheadMsMax + 1;
+export const clusterTimeJumpMs: number = kvLimits.sessionTtlMs + kvLimits.sessionAheadMsMax + 1;
 
 /** The state of the store once the restore is complete. The log of the new cluster begins after `index`. */
 export type RestoredState = Pick<SavedState, 'index' | 'term' | 'revision' | 'formatLevel' | 'clusterTimeMs'>;

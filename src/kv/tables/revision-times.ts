@@ -34,6 +34,8 @@ const recordBytes = storedValueBytes + 10;
 export class RevisionTimeTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly nextDeadlineMs = undefined;
+  /** The table has not been thinned after this cluster time. It is not replicated, and starts anew with each load. */
+  unthinnedSinceMs = 0;
   /** Ascending in every field. */
   private times: RevisionTime[] = [];
   /** Added since the last flush, so not yet stored. */
@@ -131,6 +133,7 @@ export class RevisionTimeTable implements ReplicatedTable {
   /** `kv/backup/timeline.ts` relies on the distances that this leaves. */
   private downsample(): void {
     const nowMs = this.times.at(-1)?.clusterTimeMs ?? 0;
+    this.unthinnedSinceMs = nowMs;
     const kept = new Set<RevisionTime>();
     let nextMs = Infinity;
     for (const time of this.times.toReversed()) {

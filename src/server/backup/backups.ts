@@ -17,7 +17,7 @@ import type { StoreWriter } from '../replica/store-writer.js';
 
 export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'bootstrap' | 'fail'> {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'>;
-  readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex'>;
+  readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex' | 'unthinnedSinceMs'>;
 }
 
 type BackupStoreWriter = Pick<StoreWriter, 'flushSoon' | 'openView'>;
@@ -175,7 +175,8 @@ class OpenBackup implements StreamSource {
     // A member's store contains only committed entries.
     const source = { source: 'member', commitIndex: state.index, historyEndMs: this.requestedMs } as const;
     const savedMs = Math.round(env.clock.wallMs());
-    return { clusterId, earlierIds, clusterName, nodeId, ...source, ...state, currentOnly, savedMs };
+    const { unthinnedSinceMs } = this.context.stateMachine;
+    return { clusterId, earlierIds, clusterName, nodeId, ...source, ...state, currentOnly, savedMs, unthinnedSinceMs };
   }
 
   /** Reads the next page while the previous one is being sent. */

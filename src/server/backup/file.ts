@@ -12,11 +12,20 @@ import { checkDataLossAccepted } from './restore.js';
 
 const chunkBytes = 262_144;
 
+export interface ReadProgress {
+  /** A file is read once to verify it, and again to use it. */
+  readonly isVerifying: boolean;
+  readonly readBytes: number;
+  /** `undefined` for a pipe. */
+  readonly totalBytes: number | undefined;
+}
+
 export interface BackupFileOptions {
   /** Allows a salvaged backup. Default `false`. */
   readonly acceptDataLoss?: boolean | undefined;
   /** The age private keys for an encrypted backup. */
   readonly identities?: readonly string[];
+  readonly onProgress?: ((progress: ReadProgress) => void) | undefined;
 }
 
 /** Can be iterated once, and must always be closed. */
@@ -34,9 +43,9 @@ export interface BackupFile extends AsyncIterable<Uint8Array> {
 export async function openBackupFile(
   path: string,
   signal: AbortSignal,
-  { acceptDataLoss = false, identities = [] }: BackupFileOptions = {},
+  { acceptDataLoss = false, identities = [], onProgress }: BackupFileOptions = {},
 ): Promise<BackupFile> {
-  const file = await openUnverifiedFile(path, signal, identities);
+  const file = await openUnverifiedFile(path, signal, identities, onProgress);
   try {
     return file.isPipe ? file : { ...file, header: await checkFrames(file, acceptDataLoss) };
   } catch (error) {
@@ -53,14 +62,20 @@ export async function openUnverifiedFile(
   path: string,
   signal: AbortSignal,
   identities: readonly string[],
+  onProgress?: BackupFileOptions['onProgress'],
 ): Promise<BackupFile & { readonly isPipe: boolean }> {
   const file = await open(path).catch(unreadableFileHandler(path));
   try {
     const stats = await file.stat().catch(unreadableFileHandler(path));
     // `open` succeeds on a directory. Treating it as a file makes the first read report the error.
     const isPipe = !stats.isFile() && !stats.isDirectory();
-    const chunks = (): AsyncGenerator<Uint8Array, void> =>
-      decryptBackup(readChunks(file, path, isPipe, signal), identities);
+    const totalBytes = isPipe ? undefined : stats.size;
+    let passCount = 0;
+    const chunks = (): AsyncGenerator<Uint8Array, void> => {
+      const isVerifying = !isPipe && passCount++ === 0;
+      const onRead = (readBytes: number): void => onProgress?.({ isVerifying, readBytes, totalBytes });
+      return decryptBackup(readChunks(file, path, isPipe, signal, onRead), identities);
+    };
     return { [Symbol.asyncIterator]: chunks, close: () => file.close(), isPipe };
   } catch (error) {
     await file.close();
@@ -92,6 +107,7 @@ async function* readChunks(
   path: string,
   isPipe: boolean,
   signal: AbortSignal,
+  onRead: (readBytes: number) => void,
 ): AsyncGenerator<Uint8Array, void> {
   const buffer = Buffer.allocUnsafe(chunkBytes);
   for (let at = 0; ;) {
@@ -102,6 +118,7 @@ async function* readChunks(
     }
     if (bytesRead === 0) return;
     at += bytesRead;
+    onRead(at);
     yield Buffer.from(buffer.subarray(0, bytesRead));
   }
 }

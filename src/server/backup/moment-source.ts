@@ -6,6 +6,9 @@ import type { BackupHeader } from '../../backup/header.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../base/errors.js';
 import { RevisionTimeline, type RevisionSpan } from '../../kv/backup/timeline.js';
+import { isBelowClockRule } from '../../kv/backup/revision-offset.js';
+import { systemClock } from '../platform.js';
+import { findUncertainPeriods } from './clock-errors.js';
 import { isDirectory, listBackupFiles, readBackupSummary } from './catalog.js';
 import { openUnverifiedFile, unreadableFileHandler, type BackupFile, type BackupFileOptions } from './file.js';
 import {
@@ -17,7 +20,7 @@ import {
   type CatalogEntry,
   type Moment,
 } from './moment-choice.js';
-import { parseZonedTime } from './periods.js';
+import { formatTime, parseZonedTime, type Period } from './periods.js';
 import { checkDataLossAccepted } from './restore.js';
 
 export interface MomentOptions extends BackupFileOptions {
@@ -26,6 +29,7 @@ export interface MomentOptions extends BackupFileOptions {
   readonly time?: string | undefined;
   /** The name of a cluster, or the start of its id. */
   readonly sourceCluster?: string | undefined;
+  readonly shortRevisions?: boolean | undefined;
   /** Where the verification of a large backup keeps its temporary file. Default: `TMPDIR`. */
   readonly scratchDirectory?: string | undefined;
   /** Receives a message for each file that is skipped because it is unusable. */
@@ -40,9 +44,12 @@ export interface BackupAtMoment extends BackupFile {
   readonly written: RevisionSpan;
   /** Later revisions that are left out, although they may have been written before the requested time. */
   readonly uncertain: RevisionSpan | undefined;
-  /** The newest revision in any of the given backups, of any cluster. */
+  /** The newest revision in the given backups, except in those of other clusters that the clock already exceeds. */
   readonly newestRevision: number;
 }
+
+/** `--time` rounds down by at most this much. */
+const roundingMsMax = 60_000;
 
 /**
  * `paths` are files or directories. Without a revision or time, they must name one file, whose newest revision is used.
@@ -57,13 +64,16 @@ export async function openBackupAtMoment(
   const all = await readCatalog(paths, signal, options);
   const backups = selectCluster(all, options.sourceCluster);
   const moment = resolveMoment(options, backups, await isOneFile(paths));
-  const newestRevision = all.reduce((newest, { header }) => Math.max(newest, header.revision), 0);
+  // A needless margin would put the new cluster ahead of the clock, and a later restore would fall below it.
+  const needsMargin = (entry: CatalogEntry): boolean =>
+    backups.includes(entry) || !isBelowClockRule(entry.header, systemClock.wallMs(), options.shortRevisions);
+  const newestRevision = all.filter(needsMargin).reduce((newest, { header }) => Math.max(newest, header.revision), 0);
   // A file whose period is unknown is corrupt. If it is the only one, its verification says why.
   const isOnlyCorrupt = backups.length === 1 && backups[0]?.period === undefined;
   const candidates = isOnlyCorrupt ? backups : backupsCovering(backups, moment);
   for (const candidate of candidates) {
     try {
-      return Object.assign(await openVerified(candidate, moment, signal, options), { newestRevision });
+      return Object.assign(await openVerified(candidate, backups, moment, signal, options), { newestRevision });
     } catch (error) {
       if (candidate === candidates.at(-1) || !isFileProblem(error)) throw error;
       options.warn?.(`${error.message}; trying another backup`);
@@ -71,7 +81,9 @@ export async function openBackupAtMoment(
   }
   const advice = isAfterAll(backups, moment)
     ? ', which is after the newest one: if the cluster still runs, use kvorum undo or save a new backup'
-    : '';
+    : 'timeMs' in moment
+      ? ": if a leader's clock was wrong then, use --revision"
+      : '';
   throw refusalError(`no backup covers ${describeMoment(moment)}${advice}`, backups);
 }
 
@@ -123,17 +135,25 @@ async function readCatalog(
 
 async function openVerified(
   { file: path }: CatalogEntry,
+  backups: readonly CatalogEntry[],
   moment: Moment,
   signal: AbortSignal,
-  { identities = [], acceptDataLoss, scratchDirectory }: MomentOptions,
+  { identities = [], acceptDataLoss, scratchDirectory, onProgress }: MomentOptions,
 ): Promise<Omit<BackupAtMoment, 'newestRevision'>> {
-  const file = await openUnverifiedFile(path, signal, identities);
+  const file = await openUnverifiedFile(path, signal, identities, onProgress);
   const verifier = new BackupVerifier({ directory: scratchDirectory, checksFormatLevel: true });
   try {
     for await (const chunk of file) await verifier.push(chunk);
     const header = verifier.end();
     checkDataLossAccepted(header, acceptDataLoss);
     const timeline = new RevisionTimeline(header, verifier.revisionTimes);
+    if ('timeMs' in moment) {
+      const later = backups
+        .map((backup) => backup.header)
+        .filter(({ index }) => index > header.index)
+        .sort((a, b) => a.index - b.index);
+      checkTimeIsCertain(moment.timeMs, timeline, findUncertainPeriods(header, verifier.revisionTimes, later));
+    }
     const revision = 'revision' in moment ? moment.revision : timeline.revisionBefore(moment.timeMs);
     // The file may have been replaced since its header was read.
     if (revision === undefined || revision < header.compactedRevision || revision > header.revision) {
@@ -148,6 +168,25 @@ async function openVerified(
   } finally {
     await verifier.close();
   }
+}
+
+/** Throws `CONFIG` if the backup cannot tell which of its revisions were written before the time. */
+function checkTimeIsCertain(timeMs: number, timeline: RevisionTimeline, wrongClockPeriods: readonly Period[]): void {
+  const problem = `it cannot tell which writes preceded ${formatTime(timeMs)}`;
+  const period = wrongClockPeriods.find(({ startMs, endMs }) => startMs <= timeMs && timeMs <= endMs);
+  if (period !== undefined) {
+    const certainMs = period.startMs - 1;
+    const revision = timeline.revisionBefore(certainMs);
+    const earlier =
+      revision === undefined ? '' : `, or a time up to ${formatTime(certainMs)}, which gives revision ${revision}`;
+    throw new KvorumError('CONFIG', `${problem}, because the clock of a node was wrong: use --revision${earlier}`);
+  }
+  const span = timeline.uncertainBefore(timeMs);
+  if (span?.earliestMs === undefined || timeMs - span.earliestMs <= roundingMsMax) return;
+  throw new KvorumError(
+    'CONFIG',
+    `${problem}, because the times of revisions ${span.first} to ${span.last} may have been thinned out: use --revision; ${span.last} was the last revision before ${formatTime(span.latestMs)}`,
+  );
 }
 
 function isFileProblem(error: unknown): error is KvorumError {

@@ -12,9 +12,7 @@ import { openBackupFile, type BackupFile } from './file.js';
 import { isOneFile, openBackupAtMoment, type BackupAtMoment, type MomentOptions } from './moment-source.js';
 import { markRestore, unmarkRestore } from './restore-marker.js';
 
-export interface RestoreSourceOptions extends MomentOptions {
-  readonly shortRevisions?: boolean | undefined;
-}
+export type RestoreSourceOptions = MomentOptions;
 
 export interface RestoreSource {
   readonly path: string;

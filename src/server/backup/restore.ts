@@ -10,6 +10,7 @@ import type { FormatSupport } from '../../kv/format-level.js';
 import type { LeasedKeyCounts, RestorePlan } from '../../kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../kv/backup/writer.js';
 import type { ClosableStore, StoreManager } from '../../kv/store.js';
+import { PipelinedWriter } from './pipelined-writer.js';
 
 export interface RestoreOptions {
   readonly stores: StoreManager;
@@ -18,7 +19,7 @@ export interface RestoreOptions {
   readonly formatSupport: FormatSupport;
   /** The current wall-clock time on this machine. */
   readonly wallTimeMs: number;
-  /** Bytes of records per write batch. Default 32 MiB. */
+  /** Bytes of records per write batch. Default 16 MiB. */
   readonly batchBytesMax?: number;
   /** Allows a salvaged backup. Default `false`. */
   readonly acceptDataLoss?: boolean;
@@ -42,7 +43,7 @@ export interface RestoredStore extends RestoredState {
 
 type RestoreCallback = (error: Error | undefined, restored: RestoredStore | undefined) => void;
 
-const batchBytesDefault = 32 * 1_048_576;
+const batchBytesDefault = 16 * 1_048_576;
 
 /**
  * `done` receives `CORRUPT` for a corrupt or incomplete backup, `FORMAT` for one from newer software, and any
@@ -71,6 +72,7 @@ export function checkDataLossAccepted({ salvage }: BackupHeader, acceptDataLoss 
 class RestoreRun {
   private readonly options: RestoreOptions;
   private readonly store: ClosableStore;
+  private readonly batches: PipelinedWriter;
   private readonly done: RestoreCallback;
   private readonly decoder = new BackupDecoder();
   private header: BackupHeader | undefined;
@@ -79,6 +81,7 @@ class RestoreRun {
   constructor(options: RestoreOptions, store: ClosableStore, done: RestoreCallback) {
     this.options = options;
     this.store = store;
+    this.batches = new PipelinedWriter(store);
     this.done = done;
   }
 
@@ -109,7 +112,7 @@ class RestoreRun {
       checkDataLossAccepted(part.header, this.options.acceptDataLoss);
       this.header = part.header;
       this.writer = new RestoreWriter(
-        this.store,
+        this.batches,
         part.header,
         wallTimeMs,
         formatSupport,
@@ -131,7 +134,7 @@ class RestoreRun {
       return;
     }
     const state = writer.end();
-    this.writeBatch(() => {
+    this.writeLastBatch(() => {
       const { storeName } = this.options;
       this.store.close((error) => {
         if (error === undefined)
@@ -141,10 +144,15 @@ class RestoreRun {
     });
   }
 
+  private writeLastBatch(then: () => void): void {
+    this.writeBatch(() => this.batches.drain((error) => (error === undefined ? then() : this.fail(error))));
+  }
+
+  /** Calls `then` while the batch is still being written. */
   private writeBatch(then: () => void): void {
     const operations = this.writer?.takeBatch() ?? [];
     const done: DoneCallback = (error) => (error === undefined ? then() : this.fail(error));
-    this.store.writeBatch(operations, done, true);
+    this.batches.write(operations, done);
   }
 
   /**
@@ -162,6 +170,6 @@ class RestoreRun {
   /** Removes the partial store and reports the original error, even if the cleanup fails too. */
   private fail(error: Error): void {
     const removed: DoneCallback = () => this.done(error, undefined);
-    this.store.close(() => this.options.stores.remove(this.options.storeName, removed));
+    this.batches.drain(() => this.store.close(() => this.options.stores.remove(this.options.storeName, removed)));
   }
 }

@@ -21,7 +21,7 @@ const heapGrowingPercent = 200;
 const youngCapacityMiB = 8;
 
 /**
- * Affects the whole process, so call it only in a process dedicated to a node. A value set in `nodeFlags`,
+ * Affects the whole process, so call it only in a process dedicated to a node or a backup. A value set in `nodeFlags`,
  * the command line of `node`, takes precedence.
  */
 export function limitHeapGrowth(nodeFlags: readonly string[]): void {

@@ -50,6 +50,6 @@ export class ReceiveWindow {
 }
 
 /** An empty chunk counts as one record, so that the window also bounds the number of chunks. */
-function memoryBytes(records: readonly StoreRecord[]): number {
+export function memoryBytes(records: readonly StoreRecord[]): number {
   return totalRecordBytes(records) + recordOverheadBytes * Math.max(1, records.length);
 }

@@ -15,7 +15,7 @@ import type { SnapshotChunk, SnapshotOffer, SnapshotResult, SnapshotFrame } from
 import { hashChunk } from '../../wire/snapshots/codec.js';
 import type { NodeEventByKind, NodeEvent } from '../events.js';
 import { removalReasons } from './stats.js';
-import { ReceiveWindow } from './receive-window.js';
+import { memoryBytes, ReceiveWindow } from './receive-window.js';
 import { resumeTimeoutMs } from './resume-pins.js';
 import { StagingStore } from './staging-store.js';
 
@@ -53,12 +53,13 @@ const progressIntervalMs: Millis = 5_000;
 const checkIntervalMs: Millis = 10_000;
 const noSpaceMessage = 'the disk is nearly full';
 /**
- * The limit on chunks per write batch. This many may be acknowledged before they are written, so that the
+ * The bounds of a full write batch, in chunks. One batch may be acknowledged before it is written, so that the
  * sender keeps going: on a busy machine a small batch spends most of its time waiting. The early
  * acknowledgement is safe, because after a crash a transfer resumes from the cursor, which marks only what is
  * durable.
  */
-const batchChunksMax = 8;
+const fullBatchChunksMin = 8;
+const fullBatchChunksMax = 32;
 
 interface IncomingSnapshot {
   readonly peer: NodeId;
@@ -75,6 +76,8 @@ interface IncomingSnapshot {
   readonly window: ReceiveWindow;
   /** Chunks received but not durable yet. The first ones may be in the current write batch. */
   readonly queuedChunks: SnapshotChunk[];
+  /** How many of the largest chunks so far fit in half of the window, within the bounds of a batch. */
+  batchChunksMax: number;
   readonly meter: ProgressMeter;
   progress: ProgressEstimate | undefined;
   progressReportedMs: Millis;
@@ -113,9 +116,9 @@ export class SnapshotReceiver {
     return this.writtenBytes;
   }
 
-  /** `undefined` unless a snapshot is arriving from a release that announces its size. */
+  /** `undefined` unless a snapshot is being installed, or is arriving from a release that announces its size. */
   get progress(): ProgressEstimate | undefined {
-    return this.incoming?.progress;
+    return this.isInstalling ? { percent: 99, leftMs: undefined } : this.incoming?.progress;
   }
 
   /** Bytes of keys and values received but not durable yet. */
@@ -179,6 +182,7 @@ export class SnapshotReceiver {
       ackedSequence: 0,
       window,
       queuedChunks: [],
+      batchChunksMax: fullBatchChunksMax,
       meter: new ProgressMeter(),
       progress: undefined,
       progressReportedMs: this.lastActivityMs,
@@ -209,6 +213,8 @@ export class SnapshotReceiver {
     incoming.nextSequence++;
     incoming.window.add(chunk.records);
     incoming.queuedChunks.push(chunk);
+    const fittingChunks = Math.floor(this.options.windowBytes / 2 / memoryBytes(chunk.records));
+    incoming.batchChunksMax = Math.max(fullBatchChunksMin, Math.min(incoming.batchChunksMax, fittingChunks));
     this.acknowledgeQueued(incoming);
   }
 
@@ -216,7 +222,7 @@ export class SnapshotReceiver {
   private acknowledgeQueued(incoming: IncomingSnapshot): void {
     const { peer, offer, queuedChunks } = incoming;
     const written = incoming.nextSequence - 1 - queuedChunks.length;
-    for (const { sequence, part } of queuedChunks.slice(incoming.ackedSequence - written, batchChunksMax)) {
+    for (const { sequence, part } of queuedChunks.slice(incoming.ackedSequence - written, incoming.batchChunksMax)) {
       if (part === 'end') return;
       incoming.ackedSequence = sequence;
       incoming.window.onAcknowledged();
@@ -261,7 +267,7 @@ export class SnapshotReceiver {
   private write(incoming: IncomingSnapshot): void {
     // A whole window may have queued since the check at the arrival of these chunks.
     if (!this.options.hasSpace()) return this.reject(incoming, incoming.nextSequence - 1, noSpaceMessage);
-    const chunks = nextBatch(incoming.queuedChunks);
+    const chunks = nextBatch(incoming);
     let taken: ChunkBatch;
     try {
       taken = toChunkBatch(this.staging.writer, chunks);
@@ -429,7 +435,7 @@ interface ChunkBatch {
 }
 
 /** The leading chunks that belong to the same part of the snapshot, up to one write batch. */
-function nextBatch(queue: readonly SnapshotChunk[]): readonly SnapshotChunk[] {
+function nextBatch({ queuedChunks: queue, batchChunksMax }: IncomingSnapshot): readonly SnapshotChunk[] {
   const first = queue[0];
   const other = queue.findIndex(({ part }) => part !== first?.part);
   return queue.slice(0, Math.min(batchChunksMax, other === -1 ? queue.length : other));

@@ -58,6 +58,8 @@ const historyEnd = 'V0';
 const historySubdirectory = 'history';
 /** History is written in pieces of this size. */
 const historyWriteChunkBytes = 1024 * 1024;
+/** Each piece costs a sync, so a snapshot or restore, which waits for its batches, writes larger ones. */
+const awaitedHistoryWriteChunkBytes = writeBufferBytes.history;
 
 /**
  * The number of tables that a store keeps open if descriptors are plentiful. Each database gets half,
@@ -264,8 +266,9 @@ export class LevelStore implements ClosableStore {
       done(this.writeError);
     };
     const pauseUntilMs = isAwaited ? -Infinity : performance.now() + skipPausesAfterMs;
+    const pieceBytes = isAwaited ? awaitedHistoryWriteChunkBytes : historyWriteChunkBytes;
     const written = this.compactionGate.runBatch(() =>
-      this.retryOnDescriptorLimit('write to the store', () => this.write(operations, pauseUntilMs)),
+      this.retryOnDescriptorLimit('write to the store', () => this.write(operations, pauseUntilMs, pieceBytes)),
     );
     settleToCallbacks(written, () => finish(undefined), finish);
   }
@@ -371,7 +374,7 @@ export class LevelStore implements ClosableStore {
   }
 
   /** Builds the batch in time slices, because it may be large. */
-  private async write(operations: Iterable<StoreOperation>, pauseUntilMs: number): Promise<void> {
+  private async write(operations: Iterable<StoreOperation>, pauseUntilMs: number, pieceBytes: number): Promise<void> {
     const { main: batch, history: piece, historyDeletions } = this.batches;
     // An earlier attempt may have stopped halfway.
     for (const each of [batch, piece, historyDeletions]) each.clear();
@@ -408,7 +411,7 @@ export class LevelStore implements ClosableStore {
       hasHistory = true;
       if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
       piece.add(operation);
-      if (piece.bytes >= historyWriteChunkBytes) await writePiece();
+      if (piece.bytes >= pieceBytes) await writePiece();
     }
     await writePiece();
     if (hasHistory) await syncDirectoryAsync(join(this.directory, historySubdirectory), this.descriptors);

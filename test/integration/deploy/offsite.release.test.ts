@@ -243,7 +243,10 @@ describeWithProgram('rclone', 'the off-site job', (rclone) => {
     rmSync(local('/var/lib/kvorum/n1'), { recursive: true });
 
     writeFileSync(join(configDirectory, 'key.txt'), identity);
-    await shell(blocksOf(page.slice(page.indexOf('## Restore after')), 'sh').join(''));
+    const [download = '', ...restore] = blocksOf(page.slice(page.indexOf('## Restore after')), 'sh');
+    // The older copy gets a name that sorts last.
+    const rename = 'older=$(ls copies/* | head -n 1); mv "$older" copies/saved.backup.age\n';
+    await shell([download, rename, ...restore, 'mv copies/saved.backup.age "$older"'].join(''));
     const copies = readdirSync(join(configDirectory, 'copies'));
     const starts = copies.map((name) => readFileSync(join(configDirectory, 'copies', name), 'latin1').slice(0, 14));
     expect(starts).toEqual(['age-encryption', 'age-encryption']);
