@@ -721,6 +721,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     sourceModule: 'server',
     read: ({ clock }) => clock.wallMs() / 1_000,
   },
+  kvorum_logged_time_ahead_seconds: {
+    type: 'gauge',
+    help: "How far the time of the newest applied entry is ahead of this node's clock.",
+    unit: 'seconds',
+    sourceModule: 'server',
+    read: ({ node, clock }) => Math.max(0, (node.stateMachine?.wallTimeMs ?? 0) - clock.wallMs()) / 1_000,
+  },
   kvorum_build_info: {
     type: 'gauge',
     help: 'Always 1; the label is the version of the software.',
