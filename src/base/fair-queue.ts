@@ -96,9 +96,11 @@ export class FairQueue<Item, Group = string> {
   endTurn({ queue }: FairQueueEntry<Item, Group>, cost: number, nextCost = cost): void {
     const { costClass } = queue;
     this.virtualTime = costClass.virtualTime;
-    costClass.virtualTime += cost / costClass.queues.size;
     costClass.queues.remove(queue);
-    queue.costClass = this.activateClass(nextCost, costClass.virtualTime);
+    // A class of cheaper items takes over neither this cost nor the group, or its other groups would wait for that debt.
+    const charged = Math.clz32(cost) < costClass.leadingZeros ? this.activateClass(cost, this.virtualTime) : costClass;
+    charged.virtualTime += cost / (charged.queues.size + 1);
+    queue.costClass = this.activateClass(Math.max(cost, nextCost), charged.virtualTime);
     queue.costClass.queues.push(queue);
   }
 

@@ -64,6 +64,18 @@ describe('turns', () => {
     expect(countOf(served, 'u/large')).toBe(2);
   });
 
+  test.each(['u/', ''])(
+    'a quiet caller does not pay for the large write of one that also has small ones (%s)',
+    (user) => {
+      const { add, serve } = setUp();
+      for (let writer = 0; writer < 16; writer++) add(`${user}${writer}`, 40, 50_000);
+      for (const cost of [512, 1_000_000, 512]) add(`${user}mixed`, 1, cost);
+      expect(countOf(serve(20), `${user}mixed`)).toBe(2);
+      add(`${user}quiet`);
+      expect(serve(1)).toEqual([`${user}quiet`]);
+    },
+  );
+
   test('a user gains nothing by opening more connections', () => {
     const { add, serve } = setUp();
     add('many/#', 200);
@@ -126,14 +138,14 @@ describe('a full queue', () => {
 });
 
 describe('the window', () => {
-  /** Saturates a stage with each of the conditions for 60 round trips and 3 s, and measures the last half of the last. */
+  /** Saturates a stage with each of the conditions for 200 round trips and 3 s, and measures the last half of the last. */
   function saturate(...phases: { costPerMs: number; roundTripMs: number; pauseMs?: number }[]) {
     const { scheduler, add, start } = setUp();
     const inFlight: { write: ScheduledWrite<string>; sentMs: number; doneMs: number }[] = [];
     let [nowMs, freeAtMs, utilization, latencyMs] = [0, 0, 0, 0];
     add('u/a', 2_000, 20_000);
     for (const { costPerMs, roundTripMs, pauseMs = 0 } of phases) {
-      const halfMs = 30 * roundTripMs + 1_500;
+      const halfMs = 100 * roundTripMs + 1_500;
       [freeAtMs, utilization, latencyMs] = [freeAtMs + pauseMs, 0, 0];
       for (const endMs = nowMs + pauseMs + 2 * halfMs; nowMs < endMs;) {
         for (const write of start()) {
@@ -163,6 +175,7 @@ describe('the window', () => {
     ['a long round trip', [far], 500],
     ['a round trip that has grown', [near, far], 500],
     ['a link that has become slower', [{ ...near, costPerMs: 60_000 }, near], 60],
+    ['a round trip that has shrunk', [far, near, near, near, near, near], 60],
     ['a stage that has paused', [near, { ...near, pauseMs: 3_000 }], 60],
   ])('keeps the throughput of %s with a short queue', (_name, phases, latencyMsMax) => {
     const { utilization, latencyMs } = saturate(...phases);

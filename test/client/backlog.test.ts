@@ -79,3 +79,20 @@ test("a full engine gives up its largest caller's newest write for another calle
   harness.world.run(100);
   expect([...bulk, quiet].map(({ verdict }) => verdict)).toEqual(['OK', 'OK', 'OVERLOADED none', 'OK']);
 });
+
+test('at twice the capacity, useful work resumes after a pause of the cluster', () => {
+  const harness = opened();
+  let freeAtMs = 0;
+  // The cluster applies 50 writes a second in the order of their arrival, whether or not their callers still wait.
+  harness.cluster.commitMs = () =>
+    (freeAtMs = Math.max(freeAtMs, harness.engine.nowMs()) + 20) - harness.engine.nowMs();
+  const value = 'x'.repeat(30_000);
+  const offer = (count: number) =>
+    Array.from({ length: count }, () => (harness.world.run(10), harness.put('k', value, 2_000)));
+  offer(500);
+  freeAtMs += 1_500;
+  offer(300);
+  const later = offer(300);
+  offer(200);
+  expect(later.filter(({ verdict }) => verdict === 'OK').length).toBeGreaterThan(135);
+});

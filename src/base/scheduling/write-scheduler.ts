@@ -83,9 +83,9 @@ export class WriteScheduler<Item> {
     return Math.max(usualLatencyMs, Math.min(highLatencyMs, timeoutMs / 2));
   }
 
-  /** Whether an overload has left a write too little of its time. */
+  /** Whether a backlog has left a write too little of its time. */
   isTooLate(deadlineMs: Millis, timeoutMs: Millis, nowMs: Millis): boolean {
-    return this.isOverloaded(nowMs) && deadlineMs - nowMs < this.timeNeededMs(timeoutMs);
+    return (this.hasBacklog || this.isOverloaded(nowMs)) && deadlineMs - nowMs < this.timeNeededMs(timeoutMs);
   }
 
   /**
@@ -146,7 +146,13 @@ export class WriteScheduler<Item> {
     if (sample === undefined) return;
     const nowMs = clock.nowMs();
     this.window.onCompleted(sample, nowMs);
+    if (this.hasBacklog) this.window.onBacklog(nowMs);
     this.noteResponse(nowMs);
+  }
+
+  /** Called before `remove` for a write whose caller's time is over. */
+  recordTimeout({ sample }: ScheduledWrite<Item>, nowMs: Millis): void {
+    if (sample !== undefined && this.hasBacklog) this.window.onTimeout(sample, nowMs);
   }
 
   /** Records that the next stage has applied a write, or refused it for its load. */

@@ -26,10 +26,14 @@ const growthFactorMax = 4;
 const periodMs = 100;
 /** The round trip is the shortest of this many consecutive light samples. */
 const samplesPerRoundTrip = 3;
+/** A drain costs about two round trips of throughput, so drains are this long and this many round trips apart. */
+const drainIntervalMsMin = 5_000;
+const drainIntervalRoundTrips = 50;
 
 export class WriteWindow {
-  /** A write may be sent while less than this cost is in flight. */
-  limit: number;
+  private size: number;
+  /** The window is held at its minimum until a light sample has checked the round trip. */
+  private isDraining = false;
   private readonly settings: WindowSettings;
   private roundTripMs: Millis | undefined;
   private lightSampleCount = 0;
@@ -43,7 +47,12 @@ export class WriteWindow {
 
   constructor(settings: WindowSettings) {
     this.settings = settings;
-    this.limit = this.clamp(growthFactorMax * settings.costMin);
+    this.size = this.clamp(growthFactorMax * settings.costMin);
+  }
+
+  /** A write may be sent while less than this cost is in flight. */
+  get limit(): number {
+    return this.isDraining ? this.clamp(0) : this.size;
   }
 
   /** The time that a write usually takes once it is sent. The delay of a past pause is not expected again. */
@@ -63,14 +72,27 @@ export class WriteWindow {
     this.updateRoundTrip(sample, latencyMs, nowMs);
     const { targetLatencyMs } = this;
     const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / latencyMs));
-    this.limit = Math.max(this.limit, justified);
+    this.size = Math.max(this.size, justified);
     this.bestLimitInPeriod = Math.max(this.bestLimitInPeriod, justified);
     this.wasLateInPeriod ||= latencyMs > targetLatencyMs && !sample.isLight;
     if (sample.sentAtMs < this.periodStartMs + periodMs) return;
-    if (this.wasLateInPeriod) this.limit = this.bestLimitInPeriod;
+    if (this.wasLateInPeriod) this.size = this.bestLimitInPeriod;
     this.periodStartMs = nowMs;
     this.bestLimitInPeriod = 0;
     this.wasLateInPeriod = false;
+  }
+
+  /** A write has outlasted its timeout during a backlog. It may still be on its way, so the window backs off. */
+  onTimeout({ sentAtMs }: WindowSample, nowMs: Millis): void {
+    this.latencyDeviationMs = Math.max(this.latencyDeviationMs, (nowMs - sentAtMs) / 2);
+    this.size = this.clamp(this.size / 2);
+  }
+
+  /** A backlog yields no light samples, so a round trip that was measured too long would never be corrected. */
+  onBacklog(nowMs: Millis): void {
+    const { roundTripMs = 0, settings } = this;
+    const intervalMs = Math.max(drainIntervalMsMin, drainIntervalRoundTrips * roundTripMs);
+    if (roundTripMs > settings.delayMs && nowMs - this.lastLightSampleAtMs > intervalMs) this.isDraining = true;
   }
 
   private get targetLatencyMs(): Millis {
@@ -90,6 +112,8 @@ export class WriteWindow {
     if (!isLight || sentAtMs < this.lastLightSampleAtMs) return;
     this.lastLightSampleAtMs = nowMs;
     this.roundTripMs ??= latencyMs;
+    if (this.isDraining) this.roundTripMs = Math.min(this.roundTripMs, latencyMs);
+    this.isDraining = false;
     this.lightLatencyMsMin = Math.min(this.lightLatencyMsMin, latencyMs);
     if (++this.lightSampleCount % samplesPerRoundTrip !== 0) return;
     this.roundTripMs = this.lightLatencyMsMin;

@@ -628,6 +628,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
   onDeadline(request: PendingRequest): void {
     const { connections } = this;
     const hasLeader = connections.leader !== undefined && !connections.isRelayStalled;
+    this.queues.writes.recordTimeout(request.scheduled, this.nowMs());
     const isUnsentWrite = request.isWrite && request.session === undefined;
     const isBacklogged = isUnsentWrite && hasLeader && this.queues.writes.isOverloaded(this.nowMs());
     this.abandonRequest(request, isBacklogged ? backlogError(request) : deadlineError(request, hasLeader, connections));

@@ -7,7 +7,12 @@ import { assert } from '../../base/assert.js';
 import type { Clock, Entropy, Millis, NodeId, Timers } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
-import { ScheduledWrite, senderWindow, WriteScheduler } from '../../base/scheduling/write-scheduler.js';
+import {
+  leaseReserveCost,
+  ScheduledWrite,
+  senderWindow,
+  WriteScheduler,
+} from '../../base/scheduling/write-scheduler.js';
 import { encodeClientMessages } from '../../wire/clients/request-codec.js';
 import type { PingRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
@@ -185,9 +190,14 @@ export class RelaySender {
     const { requestsMax, bytesMax } = relaySenderLimits;
     const { peer, bytes } = pending.item;
     // Requests that have already failed may still be in the outbox of a stalled link.
-    if ((this.outboxes.get(peer)?.queuedBytes ?? 0) + bytes > bytesMax) return false;
+    if ((this.outboxes.get(peer)?.queuedBytes ?? 0) + bytes > bytesMax + (pending.isLease ? leaseReserveCost : 0))
+      return false;
     const hasRoom = (): boolean => this.pendingById.size < requestsMax && this.pendingBytes + bytes <= bytesMax;
     return this.scheduler.makeRoom(pending, hasRoom, (excess) => this.fail(excess, 'OVERLOADED', this.limitMessage));
+  }
+
+  private get backlogMessage(): string {
+    return `node ${this.options.nodeId} has a backlog of forwarded writes, and this one could no longer finish within its timeout; send fewer at a time`;
   }
 
   private get limitMessage(): string {
@@ -203,8 +213,7 @@ export class RelaySender {
       const { id, peer, caller, frame, isSheddable, deadlineMs } = next.item;
       assert(frame.kind === 'write', 'the relay has scheduled a request that is not a write');
       if (isSheddable && scheduler.isTooLate(deadlineMs, frame.timeoutMs, nowMs)) {
-        const message = `node ${this.options.nodeId} has a backlog of forwarded writes, and this one could no longer finish within its timeout; send fewer at a time`;
-        this.fail(next, 'OVERLOADED', message);
+        this.fail(next, 'OVERLOADED', this.backlogMessage);
         continue;
       }
       scheduler.start(next);
@@ -252,9 +261,13 @@ export class RelaySender {
   }
 
   private sweep(): void {
-    const overdueMs = this.options.clock.nowMs() - responseGraceMs;
-    const message = 'the forwarded request got no response before its deadline';
-    this.failMatching(({ deadlineMs }) => deadlineMs <= overdueMs, 'TIMEOUT', message);
+    const nowMs = this.options.clock.nowMs();
+    for (const pending of this.pendingById.values()) {
+      if (pending.item.deadlineMs + responseGraceMs > nowMs) continue;
+      this.scheduler.recordTimeout(pending, nowMs);
+      if (pending.entry !== undefined) this.fail(pending, 'OVERLOADED', this.backlogMessage);
+      else this.fail(pending, 'TIMEOUT', 'the forwarded request got no response before its deadline');
+    }
     this.scheduleSweep();
   }
 }

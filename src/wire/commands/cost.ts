@@ -16,8 +16,11 @@ export function isLeaseOperation(kind: ClientOperation['kind'] | undefined): boo
 /**
  * Whether a write may be refused because it would finish after its deadline. These are useful even then: a session's
  * first write opens the session for all later ones, and the others keep or free what the cluster holds for a client.
+ * `sequence` is 0 until the client sends the write.
  */
 export function mayShed(kind: ClientOperation['kind'] | undefined, sequence: number): boolean {
+  // While a refused grant waited for its retry, the puts on its lease would overtake it.
+  if (kind === 'grantLease') return sequence === 0;
   return sequence !== 1 && kind !== 'keepLeases' && kind !== 'revokeLease' && kind !== 'closeSession';
 }
 
