@@ -23,7 +23,9 @@ report_pending() {
   local name pending=()
   for name in "${stages[@]}"; do has_passed "$name" || pending+=("$name"); done
   if [ "${#pending[@]}" = 0 ]; then
-    echo "every stage has passed on commit $commit"
+    is_unchanged && echo "every stage has passed on commit $commit" && return
+    echo "commit $commit has passed, but the files differ from it"
+    return 1
   else
     echo "not passed on commit $commit: ${pending[*]}"
     return 1

@@ -39,9 +39,9 @@ run_stages() {
   done
 }
 
-# Installs the dependencies in a fresh clone, which also builds it. Otherwise, only builds it.
+# Installs the dependencies if they are missing or older than the lock file, which also builds. Otherwise, only builds.
 ensure_built() {
-  if [ -d node_modules ]; then npm run build; else npm ci; fi
+  if [ -d node_modules ] && [ ! package-lock.json -nt node_modules ]; then npm run build; else npm ci; fi
 }
 
 # report_to NAME: sets `report` to the options that make Vitest also write a JSON report for the summary.
