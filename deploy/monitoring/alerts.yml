@@ -338,12 +338,12 @@ groups:
           runbook: docs/operations/runbook.md#kvorumfiledescriptorslow
 
       - alert: KvorumOverloaded
-        expr: rate(kvorum_writes_refused_total{code="OVERLOADED"}[5m]) > 0
+        expr: rate(kvorum_writes_refused_total{code="OVERLOADED"}[5m]) > 0 or ignoring (code) rate(kvorum_write_backlog_reports_total[5m]) > 0.1
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.instance }} rejects writes because too many are pending.'
+          summary: '{{ $labels.instance }} gets writes faster than the cluster applies them.'
           runbook: docs/operations/runbook.md#kvorumoverloaded
 
       - alert: KvorumEventLoopLag

@@ -50,7 +50,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     hungAfterMs: 5_000,
   });
   const stats = { eventCounts: new EventCounts(), snapshotStats, memoryStats, storageCalls, applyLagMs: 0 };
-  const node = { ...stats, gauges, status, ...parts };
+  const node = { ...stats, gatewayWriteWaits: { durations: new DurationHistogram() }, gauges, status, ...parts };
   return new Metrics({
     node: node as unknown as ServerNode,
     listeners: listeners ?? { isExposed: false, certificates: undefined },

@@ -15,7 +15,11 @@ export async function handleInTurn(budget: ResponseBudget, route: Route, context
   let first: Reply | undefined = await route.handle(context);
   if (bodyBytes(first) <= uncountedResponseBytesMax) return first;
   if (route.method !== 'GET' && route.isReadOnly?.(context) !== true) return first;
-  const reservation = new ResponseReservation(budget, { deadlineMs, signal: request.signal });
+  const reservation = new ResponseReservation(budget, {
+    deadlineMs,
+    signal: request.signal,
+    connection: request.remote,
+  });
   return reservation.run(async () => {
     const timeoutMs = Math.max(1, Math.ceil(deadlineMs - clock.nowMs()));
     const reply = first ?? (await route.handle({ ...context, callOptions: { ...callOptions, timeoutMs } }));

@@ -125,7 +125,7 @@ function rateLimitError(
 function isRateLimitExempt(frame: RateLimitedFrame): boolean {
   // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
   if (frame.kind === 'login' || frame.kind === 'join') return true;
-  // A keep-alive over HTTP also reads the TTL of its lease.
+  // A client that has missed a renewal reads the time left of that lease.
   if (frame.kind !== 'write') return frame.kind === 'leases' && frame.limit === 1;
   try {
     const { kind } = decodeClientCommand(frame.command).operation;

@@ -336,10 +336,24 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
   },
   kvorum_write_duration_seconds: {
     type: 'histogram',
-    help: 'Time from the arrival of a write at the leader until it is applied. The writes of one log entry all count with the time of the oldest. Resets when a snapshot is installed.',
+    help: 'Time from the arrival of a write at the leader until it is applied. Resets when a snapshot is installed.',
     unit: 'seconds',
     sourceModule: 'server/api',
     read: ({ node }) => node.requestStats?.writeDurations,
+  },
+  kvorum_write_wait_seconds: {
+    type: 'histogram',
+    help: 'Time that a write waits for its turn at the leader, before it enters the log. Resets when a snapshot is installed.',
+    unit: 'seconds',
+    sourceModule: 'server/api',
+    read: ({ node }) => node.requestStats?.writeWaits,
+  },
+  kvorum_gateway_write_wait_seconds: {
+    type: 'histogram',
+    help: 'Time that a write of the HTTP or etcd API waits for its turn at this node, before it is sent to the leader.',
+    unit: 'seconds',
+    sourceModule: 'server/api',
+    read: ({ node }) => node.gatewayWriteWaits.durations,
   },
   kvorum_read_duration_seconds: {
     type: 'histogram',
@@ -608,6 +622,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     unit: '1',
     sourceModule: 'server/api',
     read: ({ node }) => node.gauges.pendingReads,
+  },
+  kvorum_write_backlog_reports_total: {
+    type: 'counter',
+    help: 'Reports of the busiest callers, logged or not. A queue makes one for every 5 s in which writes arrive faster than the cluster applies them.',
+    unit: '1',
+    sourceModule: 'server/api',
+    read: ({ node }) => node.eventCounts.countFor('writeBacklog'),
   },
   kvorum_slow_requests_total: {
     type: 'counter',
