@@ -56,6 +56,7 @@ describe('parsing', () => {
       'delete',
       'range',
       'count',
+      'ttl',
       'txn',
       'history',
       'diff',

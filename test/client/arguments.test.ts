@@ -36,6 +36,7 @@ type Kind =
   | 'name'
   | 'lease'
   /** None of the test values is valid. */
+  | 'null'
   | 'other'
   | 'codec'
   /** An object whose only option is a signal, or no argument. */
@@ -108,7 +109,13 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     options: { ttlMs: 'other', ...ofWrite },
   },
   getTtl: { given: [['k', 'bytes']], options: ofCall },
-  setTtl: { given: [['k', 'bytes'], [null]], options: { ifRevision: 'count', ...ofWrite } },
+  setTtl: {
+    given: [
+      ['k', 'bytes'],
+      [null, 'null'],
+    ],
+    options: { ifRevision: 'count', ...ofWrite },
+  },
   delete: {
     given: [['k', 'bytes', 'selection']],
     options: { ifRevision: 'count', previous: 'flag', ...ofWrite },
@@ -262,7 +269,7 @@ function revoked(target: object): object {
 
 /** Each value, with the argument kinds for which it is valid. */
 const hostile: readonly (readonly [words: string, value: () => unknown, ...right: Kind[]])[] = [
-  ['null', () => null],
+  ['null', () => null, 'null'],
   ['NaN', () => Number.NaN],
   ['Infinity', () => Infinity],
   ['a negative number', () => -1, 'integer'],
