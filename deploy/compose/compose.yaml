@@ -24,11 +24,12 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 15s
   healthcheck:
+    # The script has no spaces, because podman 4 splits the arguments of a check at them.
     test:
       - CMD
       - node
       - --eval
-      - "fetch('http://127.0.0.1:7401/readyz').then((response) => process.exit(response.ok ? 0 : 1))"
+      - "fetch('http://127.0.0.1:7401/readyz').then((response)=>process.exit(response.ok?0:1))"
     interval: 5s
     timeout: 5s
     start_period: 60s

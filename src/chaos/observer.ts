@@ -60,6 +60,7 @@ export class ClusterObserver {
   readonly problems: string[] = [];
   private readonly nodes: readonly ObservedNode[];
   private readonly tls: TlsOptions | undefined;
+  private readonly token: string | undefined;
   private readonly clock: RunClock;
   private readonly pollIntervalMs: number;
   private readonly clientByNode = new Map<string, KvorumClient>();
@@ -77,9 +78,11 @@ export class ClusterObserver {
     tls: TlsOptions | undefined,
     clock: RunClock,
     pollIntervalMs: number = statusPollIntervalMs,
+    token?: string,
   ) {
     this.nodes = nodes;
     this.tls = tls;
+    this.token = token;
     this.clock = clock;
     this.pollIntervalMs = pollIntervalMs;
   }
@@ -89,7 +92,14 @@ export class ClusterObserver {
     for (const { id, address } of this.nodes) {
       const limits = { dialTimeoutMs: 500, reconnectMsMax: 200, pingAfterMs: 500, pongTimeoutMs: 500 };
       const tls = toTlsProvider(this.tls);
-      const client = await connect({ endpoints: [address], tls, endpointsOnly: true, lazy: true, limits });
+      const client = await connect({
+        endpoints: [address],
+        tls,
+        token: this.token,
+        endpointsOnly: true,
+        lazy: true,
+        limits,
+      });
       this.clientByNode.set(id, client);
     }
     this.pollingPromise = Promise.all(this.nodes.map(({ id }) => this.pollNode(id)));

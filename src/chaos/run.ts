@@ -57,6 +57,8 @@ export interface ChaosOptions {
   readonly roundTripMs?: number | undefined;
   /** The paths of the clients' TLS files. */
   readonly tls: TlsOptions | undefined;
+  /** The access token for a cluster that was already running. */
+  readonly token?: string | undefined;
   /** `undefined` for an external cluster that is already running. */
   readonly control: NodeControl | undefined;
   /** `undefined` if the run has no mirror. */
@@ -189,7 +191,13 @@ export class ChaosRun {
   constructor(options: ChaosOptions) {
     this.options = options;
     const { nodes, loadProcessIds, control, links, programs } = options;
-    this.observer = new ClusterObserver(nodes, options.tls, this.clock, options.scenario?.statusPollIntervalMs);
+    this.observer = new ClusterObserver(
+      nodes,
+      options.tls,
+      this.clock,
+      options.scenario?.statusPollIntervalMs,
+      options.token,
+    );
     // A scenario has its own faults and checks, and measures the cluster under exactly its own load.
     if (programs !== undefined && options.scenario === undefined) {
       this.programObserver = new ProgramObserver({
@@ -422,9 +430,9 @@ export class ChaosRun {
 
   /** Waits until the cluster serves reads and every node is a running voter. */
   private async waitForRecovery(healedNs: number): Promise<boolean> {
-    const { nodes, tls, control, keyPrefix } = this.options;
+    const { nodes, tls, token, control, keyPrefix } = this.options;
     const { signal } = this.interruptController;
-    const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, lazy: true });
+    const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, token, lazy: true });
     try {
       return await this.waitUntil(async () => {
         if (!(await canRead(client, keyPrefix, signal))) return false;
@@ -470,6 +478,7 @@ export class ChaosRun {
           clients: share,
           endpoints: nodes.map((node) => links.addressSeenBy(id, node.id)),
           tls,
+          token: this.options.token,
           hasLongTimeouts,
           http: hasLongTimeouts ? undefined : this.chooseHttpLoadMode(),
           seed: seeds.uint32(),
@@ -574,11 +583,11 @@ export class ChaosRun {
    * converge, it gives up at the first failure.
    */
   private async readBackAllKeys({ kind }: Convergence): Promise<string[]> {
-    const { nodes, tls, keyPrefix, onPhase, onOperations } = this.options;
+    const { nodes, tls, token, keyPrefix, onPhase, onOperations } = this.options;
     const keys = [...new Set(this.operations.map(({ k }) => k))].sort();
     onPhase(`reading ${formatCount(keys.length, 'key')} for the final check`);
     const unread: string[] = [];
-    const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, lazy: true });
+    const client = await connect({ endpoints: nodes.map(({ address }) => address), tls, token, lazy: true });
     try {
       for (const [index, k] of keys.entries()) {
         const call = this.clock.nowNs();

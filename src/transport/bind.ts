@@ -1,6 +1,6 @@
 // Binds a server to its address and reports its later errors, which would crash the process if unhandled.
 
-import type { AddressInfo, Server } from 'node:net';
+import { isIP, type AddressInfo, type Server } from 'node:net';
 import type { EventReporter } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import type { TransportEvent } from './events.js';
@@ -23,9 +23,18 @@ export function listenOn(server: Server, { host, port, report }: BindOptions): P
     server.listen({ host, port, backlog: listenBacklog }, () => {
       server.off('error', onError);
       server.on('error', ({ message }) => report({ kind: 'httpServerFailed', error: message }));
-      resolve({ port: (server.address() as AddressInfo).port });
+      const bound = server.address() as AddressInfo;
+      if (isUnexpectedLoopback(host, bound.address))
+        report({ kind: 'listensOnLoopback', host, address: bound.address, port: bound.port });
+      resolve({ port: bound.port });
     });
   });
+}
+
+/** Debian and Ubuntu map a machine's own name to 127.0.1.1 in /etc/hosts. */
+function isUnexpectedLoopback(host: string, boundAddress: string): boolean {
+  const isChosen = isIP(host) !== 0 || /(^|\.)localhost\.?$/i.test(host);
+  return !isChosen && /^(::1$|(::ffff:)?127\.)/.test(boundAddress);
 }
 
 function listenError(host: string, port: number, error: NodeJS.ErrnoException): KvorumError {

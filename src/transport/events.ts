@@ -34,6 +34,8 @@ export type TransportEvent =
   | { readonly kind: 'trustLost'; readonly closed: number }
   /** A graceful stop went on although connections still had requests or unsent responses. */
   | { readonly kind: 'drainTimedOut'; readonly connections: number; readonly timeoutMs: number }
+  /** A host name other than localhost has resolved to a loopback address, which the node has bound. */
+  | { readonly kind: 'listensOnLoopback'; readonly host: string; readonly address: string; readonly port: number }
   /** A gRPC client violated HTTP/2 or one of its limits, and its connection was closed. */
   | { readonly kind: 'grpcProtocolError'; readonly address: string; readonly code: string; readonly reason: string }
   | { readonly kind: 'httpServerFailed'; readonly error: string }

@@ -341,3 +341,17 @@ describe('the ports of dev', () => {
     expect(() => choosePorts({ dataDir: directory(), port: 65_534 })).toThrow(UsageError);
   });
 });
+
+test('every command that connects to a cluster takes the same certificates', async () => {
+  const connecting = runnableCommands(await createProgram())
+    .filter(({ options }) => options.some(({ long }) => long === '--endpoints'))
+    // These talk to the fault controls of `kvorum dev`, and not to the cluster.
+    .filter((command) => !/\bfault\b/.test(fullCommandName(command)));
+  expect(connecting.length).toBeGreaterThan(50);
+  for (const command of connecting) {
+    const variables = Object.fromEntries(command.options.map(({ long = '', envVar }) => [long, envVar]));
+    const expected = { '--ca': 'KVORUM_CA', '--cert': 'KVORUM_CERT', '--key': 'KVORUM_CERT_KEY' };
+    expect(variables, fullCommandName(command)).toMatchObject(expected);
+    expect(Object.keys(variables), fullCommandName(command)).toContain('--cluster-name');
+  }
+});

@@ -15,10 +15,12 @@ export class HttpTransport {
   private readonly endpoints: readonly string[];
   private readonly tls: TlsOptions | undefined;
   private readonly signal: AbortSignal;
+  private readonly authorization: { readonly authorization?: string };
   private agent: Agent | undefined;
 
   /** `signal` aborts the request in flight. */
-  constructor(endpoints: readonly string[], tls: TlsOptions | undefined, signal: AbortSignal) {
+  constructor(endpoints: readonly string[], tls: TlsOptions | undefined, signal: AbortSignal, token?: string) {
+    this.authorization = token === undefined ? {} : { authorization: `Bearer ${token}` };
     this.endpoints = endpoints;
     this.tls = tls;
     this.signal = signal;
@@ -35,7 +37,12 @@ export class HttpTransport {
   private async sendOnce(node: number, { method, query, headers, body, timeoutMs }: HttpRequest): Promise<HttpResult> {
     const agent = (this.agent ??= await this.createAgent());
     if (agent === undefined || this.signal.aborted) return 'unsent';
-    const options: RequestOptions = { method, headers, agent, signal: this.signal };
+    const options: RequestOptions = {
+      method,
+      headers: { ...headers, ...this.authorization },
+      agent,
+      signal: this.signal,
+    };
     const target = `${this.endpoints[node]}/v1/kv?${query}`;
     const request =
       this.tls === undefined ? plainRequest(`http://${target}`, options) : secureRequest(`https://${target}`, options);

@@ -57,8 +57,8 @@ export class LoadGenerator {
   }
 
   async run(): Promise<void> {
-    const { endpoints, tls, clients, seed, id } = this.settings;
-    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
+    const { endpoints, tls, token, clients, seed, id } = this.settings;
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), token, endpointsOnly: true, lazy: true });
     const timer = setInterval(() => this.flushReports(), reportIntervalMs);
     const seeds = new Prng(seed);
     try {
@@ -114,9 +114,9 @@ export class LoadGenerator {
   }
 
   private async runHttpLoop(name: string, prng: Prng): Promise<void> {
-    const { endpoints, tls, http } = this.settings;
+    const { endpoints, tls, token, http } = this.settings;
     const { signal } = this.stopController;
-    const transport = new HttpTransport(endpoints, tls, this.abortController.signal);
+    const transport = new HttpTransport(endpoints, tls, this.abortController.signal, token);
     const caller = new HttpCaller(name, prng, {
       nodeCount: endpoints.length,
       timeoutChoicesMs: this.timeoutChoicesMs,
@@ -158,8 +158,8 @@ export class LoadGenerator {
   }
 
   private runWatcher(prng: Prng): Promise<void> {
-    const { id, keyPrefix, endpoints, tls } = this.settings;
-    const watcher = new RecordingWatcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls }, prng, {
+    const { id, keyPrefix, endpoints, tls, token } = this.settings;
+    const watcher = new RecordingWatcher({ name: `${id}.watcher`, keyPrefix, endpoints, tls, token }, prng, {
       clock: this.clock,
       report: (record) => this.watcherRecords.push(record),
     });
@@ -167,9 +167,9 @@ export class LoadGenerator {
   }
 
   private runLockHolder(prng: Prng): Promise<void> {
-    const { id, keyPrefix, endpoints, tls, pauseScale } = this.settings;
+    const { id, keyPrefix, endpoints, tls, token, pauseScale } = this.settings;
     const holder = new LockHolder(
-      { name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls, pauseScale },
+      { name: `${id}.holder`, keyPrefix: `${keyPrefix}held/`, endpoints, tls, token, pauseScale },
       prng,
       {
         clock: this.clock,

@@ -12,6 +12,7 @@ export interface LockHolderSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
+  readonly token?: string | undefined;
   /** The prefix of the lock and of the guarded key. */
   readonly keyPrefix: string;
   /** See `LoadSettings`. */
@@ -47,8 +48,8 @@ export class LockHolder {
   }
 
   async run(stopping: AbortSignal): Promise<void> {
-    const { endpoints, tls } = this.settings;
-    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
+    const { endpoints, tls, token } = this.settings;
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), token, endpointsOnly: true, lazy: true });
     try {
       while (!stopping.aborted) {
         await this.holdLockOnce(client, stopping);

@@ -14,6 +14,8 @@ export interface LoadSettings {
   readonly endpoints: readonly string[];
   /** The paths of its TLS files. */
   readonly tls: TlsOptions | undefined;
+  /** The access token for a cluster that was already running. */
+  readonly token?: string | undefined;
   /** Use only long timeouts, for runs whose faults must not fail any request. Default false. */
   readonly hasLongTimeouts?: boolean;
   /** The number of logical clients, each with one operation in flight. At least 1. */

@@ -18,6 +18,7 @@ export interface WatcherSettings {
   readonly name: string;
   readonly endpoints: readonly string[];
   readonly tls: TlsOptions | undefined;
+  readonly token?: string | undefined;
   /** The watched prefix. */
   readonly keyPrefix: string;
 }
@@ -69,8 +70,8 @@ export class RecordingWatcher {
 
   /** Runs `use` with a new client. An error from the cluster ends only that client. */
   private async withClient(use: (client: KvorumClient) => Promise<void>): Promise<void> {
-    const { endpoints, tls } = this.settings;
-    const client = await connect({ endpoints, tls: toTlsProvider(tls), endpointsOnly: true, lazy: true });
+    const { endpoints, tls, token } = this.settings;
+    const client = await connect({ endpoints, tls: toTlsProvider(tls), token, endpointsOnly: true, lazy: true });
     try {
       await use(client);
     } catch (error) {

@@ -3,13 +3,20 @@
 import { Option, type Command } from 'commander';
 import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
 import { membersMax } from '../../server/config/node-config.js';
-import { parseAddresses } from '../terminal/endpoints.js';
+import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { integerListParser, integerParser, timeoutOption, choiceListParser } from '../terminal/options.js';
+import {
+  integerListParser,
+  integerParser,
+  timeoutOption,
+  choiceListParser,
+  addCredentialFlags,
+  type CredentialFlags,
+} from '../terminal/options.js';
 import { keyDistributions, type KeyDistribution } from './keys.js';
 import { benchOperations, type BenchOperation } from './load.js';
 
-export interface BenchFlags {
+export interface BenchFlags extends CredentialFlags {
   readonly endpoints?: string[];
   readonly tls?: boolean;
   readonly ops: BenchOperation[];
@@ -39,7 +46,7 @@ export function addBenchOptions(command: Command): void {
   command
     .addOption(
       new Option('--endpoints <list>', 'benchmark this existing cluster; writes keys under bench/').argParser(
-        parseAddresses,
+        parseEndpoints,
       ),
     )
     .addOption(timeoutOption('fail if no request succeeds for this long', defaultCallTimeoutMs))
@@ -61,6 +68,7 @@ export function addBenchOptions(command: Command): void {
     )
     .option('--compare <file>', 'compare with an earlier run, whose --json output is in this file')
     .option('--json', 'print one JSON document');
+  addCredentialFlags(command);
 }
 
 /** The options that define the workload. */

@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { connect, type KvorumClient } from '../../client/index.js';
 import type { LocalCluster } from '../../local/local-cluster.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
+import { tlsOptionsFromFlags } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenOptions } from '../terminal/token.js';
 import { progressBar, Progress } from '../terminal/progress.js';
@@ -52,7 +53,7 @@ async function runBench(flags: BenchFlags, command: Command): Promise<void> {
     const endpoints = flags.endpoints ?? own?.cluster.endpoints ?? [];
     const connectionCount = Math.min(flags.connections, Math.max(...flags.clients));
     for (let index = 0; index < connectionCount; index++) {
-      const tls = own?.cluster.tls;
+      const tls = own === undefined ? tlsOptionsFromFlags(flags) : own.cluster.tls;
       const token = own === undefined ? tokenOptions() : {};
       connections.push(await connect({ endpoints, tls, ...token, lazy: true, timeoutMs: flags.timeout }));
     }

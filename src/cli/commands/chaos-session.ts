@@ -45,7 +45,7 @@ const certificateTools: CertificateTools = {
 /** Aborting `signal` ends the run early. What has happened until then is still checked and reported. */
 export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
   const { endpoints, seed, seconds, faults, scenario } = settings;
-  const nodes = endpoints === undefined ? await allocateLocalNodes(settings) : await fetchMembers(endpoints, signal);
+  const nodes = endpoints === undefined ? await allocateLocalNodes(settings) : await fetchMembers(settings, signal);
   const plan = scenario?.plan ?? makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
   const output = new ChaosOutput(settings.out, plan, () => session.onOutputFailure());
   const session = new ChaosSession(settings, output, nodes);
@@ -73,9 +73,12 @@ async function checkPorts(first: number, count: number): Promise<number[]> {
   throw new UsageError(`port ${taken.port} of 127.0.0.1 ${why}: give another --port, or omit it to get free ports`);
 }
 
-async function fetchMembers(endpoints: readonly string[], signal: AbortSignal | undefined): Promise<ObservedNode[]> {
+async function fetchMembers(
+  { endpoints, credentials }: ChaosSettings,
+  signal: AbortSignal | undefined,
+): Promise<ObservedNode[]> {
   printMessage('using a running cluster: no faults are injected into its processes or the links between its nodes');
-  const client = await connect({ endpoints, signal });
+  const client = await connect({ endpoints, ...credentials, signal });
   try {
     const { nodes } = await client.status();
     return nodes.map(({ id, address }) => ({ id, address }));
@@ -149,7 +152,7 @@ class ChaosSession {
     const links = new ProxiedLinks(nodes, dialers, plan.seed, programIds, settings.roundTripMs);
     await links.listen();
     const processes = isOwn ? this.createProcesses(links) : undefined;
-    const tls = processes?.tls;
+    const tls = processes?.tls ?? settings.credentials?.tls;
     const keyPrefix = `chaos/${Date.now().toString(36)}/`;
     const endpoints = nodes.map(({ address }) => address);
     const directory = join(output.directory, 'data', 'mirror');
@@ -160,12 +163,13 @@ class ChaosSession {
       links,
       roundTripMs: settings.roundTripMs,
       tls,
+      token: settings.credentials?.token,
       clientCount: clients,
       keyCount: keys,
       keyPrefix,
       control: processes,
       mirror: settings.mirror === true ? new MirrorRunner({ directory, endpoints, tls, prefix: keyPrefix }) : undefined,
-      programs: programs && this.createPrograms(programs, links, tls),
+      programs: programs && this.createPrograms(programs, links, processes?.tls),
       scenario,
       repeatCommand: scenario?.repeatCommand ?? formatRepeatCommand(settings),
       launchLoad: (onReport) => processes?.launchLoad(onReport) ?? launchLoad(onReport),

@@ -13,6 +13,7 @@ import type { ProgramSettings } from '../../chaos/programs.js';
 import type { ChaosEvidence } from '../../chaos/run.js';
 import type { ChaosScenario } from '../../chaos/scenario.js';
 import type { Check } from '../../chaos/verdict.js';
+import type { TlsOptions } from '../../client/index.js';
 
 export interface CheckedScenario extends ChaosScenario {
   /** Returns more checks, and more sections for the report. The nodes have stopped, and their data still exists. */
@@ -34,6 +35,8 @@ export interface ChaosSettings {
   readonly keys: number;
   /** A running cluster. It excludes `tls`, `mirror` and `programs`. */
   readonly endpoints?: readonly string[] | undefined;
+  /** For the running cluster. */
+  readonly credentials?: { readonly tls: TlsOptions | undefined; readonly token: string | undefined } | undefined;
   readonly tls?: boolean | undefined;
   readonly mirror?: boolean | undefined;
   readonly out?: string | undefined;

@@ -22,11 +22,20 @@ import { runChaosSession } from './chaos-session.js';
 import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
 import { roundTripOption } from './round-trip-option.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { parseAddresses } from '../terminal/endpoints.js';
-import { integerParser, choiceListParser, aliasedOption, durationOption } from '../terminal/options.js';
+import { parseEndpoints } from '../terminal/endpoints.js';
+import {
+  integerParser,
+  choiceListParser,
+  aliasedOption,
+  durationOption,
+  addCredentialFlags,
+  tlsOptionsFromFlags,
+  type CredentialFlags,
+} from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { tokenFromEnvironment } from '../terminal/token.js';
 
-interface ChaosFlags {
+interface ChaosFlags extends CredentialFlags {
   readonly nodes?: number;
   readonly port?: number;
   readonly roundTrip?: number;
@@ -104,7 +113,7 @@ export function addChaosCommand(program: Command): void {
       new Option(
         '--endpoints <list>',
         'test a running cluster, such as one from kvorum dev; faults then affect only client connections',
-      ).argParser(parseAddresses),
+      ).argParser(parseEndpoints),
     )
     .option('--mirror', 'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end')
     .addOption(aliasedOption('--floors', '--min-coverage', minCoverageHelp))
@@ -115,6 +124,7 @@ export function addChaosCommand(program: Command): void {
       // Exit explicitly: sockets that faults have reset could keep the process alive.
       process.stdout.write('', () => process.exit(code));
     });
+  addCredentialFlags(chaos);
 }
 
 function addProgramOptions(chaos: Command): Command {
@@ -230,6 +240,7 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     port: flags.port,
     roundTripMs: flags.roundTrip,
     endpoints,
+    credentials: endpoints && readCredentials(endpoints, flags),
     clients: flags.clients,
     keys: flags.keys,
     tls: flags.tls,
@@ -237,6 +248,11 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     out: flags.out,
     programs,
   };
+}
+
+function readCredentials(endpoints: readonly string[], flags: CredentialFlags): ChaosSettings['credentials'] {
+  const isSecure = endpoints.some((endpoint) => endpoint.startsWith('wss://'));
+  return { tls: tlsOptionsFromFlags(flags) ?? (isSecure ? {} : undefined), token: tokenFromEnvironment() };
 }
 
 /** The exit code of the worst finding. With `checksCoverage`, insufficient coverage is also a failure. */

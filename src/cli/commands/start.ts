@@ -218,7 +218,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { startServer } = await loadServer(flags.devOrigin);
   const config = await resolveStartConfig(flags, stopping.signal);
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
-  reloadOnSighup(() => server?.reload(readCluster));
+  const enableReloads = reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
   let source: RestoreSource | undefined;
   try {
@@ -257,6 +257,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     await source?.backup.close();
   }
   reportListening(name, dataDirectory, server);
+  enableReloads();
   if (source !== undefined) await reportRestore(name, source);
   void superviseJoin(joinFlags, server, stopping.signal);
   void stopRequested.then(() => server?.stop());
@@ -288,15 +289,21 @@ function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags):
 /**
  * SIGHUP reloads the configuration. The kernel also sends it when the terminal closes, and the node then
  * stops as on SIGTERM rather than running on unnoticed. A node with an IPC channel to its parent ignores
- * SIGHUP (`waitForStopSignal`).
+ * SIGHUP (`waitForStopSignal`). A reload during the start is postponed until the returned function is called.
  */
-function reloadOnSighup(reload: () => void): void {
+function reloadOnSighup(reload: () => void): () => void {
   const startedInTerminal = isatty(2);
-  if (process.send !== undefined) return;
+  if (process.send !== undefined) return () => undefined;
+  let [isEnabled, isPending] = [false, false];
   process.on('SIGHUP', () => {
     if (startedInTerminal && !isatty(2)) process.kill(process.pid, 'SIGTERM');
-    else reload();
+    else if (isEnabled) reload();
+    else isPending = true;
   });
+  return () => {
+    isEnabled = true;
+    if (isPending) reload();
+  };
 }
 
 /**

@@ -4,7 +4,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
 import { storeLimits } from '../../client/engine/limits.js';
-import { connect, type ConsistencyLevel, type KvorumClient } from '../../client/index.js';
+import { connect, type ConsistencyLevel, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
@@ -31,36 +31,54 @@ export interface ClientFlags {
 
 /** Adds the connection options, `--timeout` and `--json` to a command. */
 export function addClientFlags(command: Command): Command {
+  command
+    .optionsGroup(sharedOptionsHeading)
+    .addOption(
+      new Option('--endpoints <list>', 'host:port or wss://host:port of one or more nodes, separated by commas')
+        .env('KVORUM_ENDPOINTS')
+        .argParser(parseEndpoints)
+        .default(defaultEndpoints, defaultEndpoints.join(',')),
+    );
+  return addCredentialFlags(command, 'KVORUM_CLUSTER_NAME')
+    .addOption(timeoutOption('give up after this long', defaultTimeoutMs))
+    .option('--json', 'print JSON: one document, or one line per record')
+    .optionsGroup(ownOptionsHeading);
+}
+
+export type CredentialFlags = Pick<ClientFlags, 'ca' | 'cert' | 'key' | 'tokenVariable'>;
+
+/**
+ * Adds the certificate options and `--cluster-name`, and looks for a token. A command that puts load on a cluster
+ * passes no `nameVariable`, so that the environment alone never points it at a running cluster.
+ */
+export function addCredentialFlags(command: Command, nameVariable?: string): Command {
+  const clusterName = new Option(
+    '--cluster-name <name>',
+    'read the endpoints and TLS files of this cluster from ~/.config/kvorum/clusters.json',
+  ).argParser(parseNonEmpty);
   return (
     command
-      .optionsGroup(sharedOptionsHeading)
-      .addOption(
-        new Option('--endpoints <list>', 'host:port or wss://host:port of one or more nodes, separated by commas')
-          .env('KVORUM_ENDPOINTS')
-          .argParser(parseEndpoints)
-          .default(defaultEndpoints, defaultEndpoints.join(',')),
-      )
       .addOption(fileOption('--ca <file>', 'connect with TLS, and trust these CA certificates', 'KVORUM_CA'))
       .addOption(fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'))
       // The variable is not KVORUM_KEY, which `watch --exec` sets to the changed key.
       .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
-      .addOption(
-        new Option(
-          '--cluster-name <name>',
-          'read the endpoints and TLS files of this cluster from ~/.config/kvorum/clusters.json',
-        )
-          .env('KVORUM_CLUSTER_NAME')
-          .argParser(parseNonEmpty),
-      )
-      .addOption(timeoutOption('give up after this long', defaultTimeoutMs))
-      .option('--json', 'print JSON: one document, or one line per record')
-      .optionsGroup(ownOptionsHeading)
+      .addOption(nameVariable === undefined ? clusterName : clusterName.env(nameVariable))
       .hook('preAction', (_command, called) => {
         applyNamedCluster(called);
+        const given = ['ca', 'cert', 'key'].find((name) => called.getOptionValueSource(name) === 'cli');
+        if (given !== undefined && called.getOptionValue('endpoints') === undefined)
+          throw new UsageError(`--${given} applies to a running cluster, so it needs --endpoints or --cluster-name`);
         if ((process.env['KVORUM_TOKEN'] ?? process.env['KVORUM_TOKEN_FILE']) !== undefined)
           called.setOptionValue('tokenVariable', 'KVORUM_TOKEN');
       })
   );
+}
+
+/** `undefined` if no TLS file is given. */
+export function tlsOptionsFromFlags({ ca, cert, key }: CredentialFlags): TlsOptions | undefined {
+  return (ca ?? cert ?? key) === undefined
+    ? undefined
+    : { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] };
 }
 
 /** An option for a PEM file. `variable` is its environment variable. */
@@ -126,13 +144,11 @@ export async function withClient<T>(
   action: (client: KvorumClient) => Promise<T>,
   { needsLeader = false, endpointsOnly, signal }: WithClientOptions = {},
 ): Promise<T> {
-  const { endpoints, ca, cert, key, tokenVariable, timeout } = flags;
+  const { endpoints, tokenVariable, timeout } = flags;
+  const files = tlsOptionsFromFlags(flags);
   const token = tokenVariable === undefined ? {} : tokenOptions(tokenVariable);
   // A function, so that long-running commands pick up renewed certificate files.
-  const tls =
-    (ca ?? cert ?? key) === undefined
-      ? undefined
-      : () => ({ ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] });
+  const tls = files && (() => files);
   const client = await connect({
     endpoints,
     endpointsOnly,

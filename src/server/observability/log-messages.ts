@@ -146,6 +146,11 @@ const logMessages = {
     level: 'warn',
     text: ({ closed }) => `closed ${closed} connections whose certificates are no longer trusted`,
   },
+  listensOnLoopback: {
+    level: 'warn',
+    text: ({ host, address, port }) =>
+      `${host} resolves to the loopback address ${address} here, so other machines cannot reach port ${port}; correct /etc/hosts, or listen on an IP address of this machine (--listen)`,
+  },
   listensInTheOpen: {
     level: 'warn',
     text: ({ listen }) => `client authentication is off: anyone who can reach ${listen} has full access`,

@@ -1,6 +1,7 @@
 // Runs the chart's rendered pod commands as local processes, with TLS, through the procedures of
 // docs/operations/kubernetes.md. Each test continues with the cluster of the previous one.
 
+import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -31,6 +32,10 @@ async function createSecrets(): Promise<string> {
     expect(code, stderr).toBe(0);
   }
   const read = (name: string): string => readFileSync(join(cwd, 'certs', name), 'utf8');
+  for (const n of ordinals) {
+    const host = `kvorum-${n}.kvorum-peers.default.svc.cluster.local`;
+    expect(new X509Certificate(read(`node-kvorum-${n}.crt`)).checkHost(host)).toBe(host);
+  }
   const owners = [...ordinals.map((n) => [`kvorum-${n}`, `node-kvorum-${n}`]), ['kvorum-client', 'user-admin']];
   for (const [secret, file] of owners) {
     const files = {

@@ -34,6 +34,9 @@ securityContext:
 # A subdirectory, because the root of a volume belongs to root and may hold lost+found.
 - name: KVORUM_DATA_DIR
   value: /var/lib/kvorum/data
+# Backup commands need temporary space, and the root is read-only. An emptyDir would make kubectl drain refuse the pod.
+- name: TMPDIR
+  value: /var/lib/kvorum
 {{- end -}}
 
 {{/* The path of the CA bundle; empty without one. */}}
