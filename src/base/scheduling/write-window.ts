@@ -112,8 +112,12 @@ export class WriteWindow {
     if (!isLight || sentAtMs < this.lastLightSampleAtMs) return;
     this.lastLightSampleAtMs = nowMs;
     this.roundTripMs ??= latencyMs;
-    if (this.isDraining) this.roundTripMs = Math.min(this.roundTripMs, latencyMs);
-    this.isDraining = false;
+    if (this.isDraining) {
+      this.isDraining = false;
+      this.roundTripMs = Math.min(this.roundTripMs, latencyMs);
+      // The whole window would now be sent at once, and its last write would exceed the target.
+      this.size = this.bestLimitInPeriod = this.clamp(this.size / 2);
+    }
     this.lightLatencyMsMin = Math.min(this.lightLatencyMsMin, latencyMs);
     if (++this.lightSampleCount % samplesPerRoundTrip !== 0) return;
     this.roundTripMs = this.lightLatencyMsMin;
