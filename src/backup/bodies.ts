@@ -45,10 +45,14 @@ export function versionBytes({ key, deleted: isDeleted, value }: SavedVersion): 
   return versionHeaderBytes + key.length + (isDeleted ? 0 : putFieldsBytes + value.length);
 }
 
-export function encodeVersions(versions: readonly SavedVersion[]): Uint8Array {
-  let bytes = 0;
-  for (const version of versions) bytes += versionBytes(version);
-  const body = Buffer.allocUnsafe(bytes);
+export function versionsBodyBytes(versions: readonly SavedVersion[]): number {
+  return versions.reduce((bytes, version) => bytes + versionBytes(version), 0);
+}
+
+export function encodeVersions(
+  versions: readonly SavedVersion[],
+  body: Buffer = Buffer.allocUnsafe(versionsBodyBytes(versions)),
+): Uint8Array {
   let at = 0;
   for (const version of versions) at = writeVersion(body, at, version);
   return body;

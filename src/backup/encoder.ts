@@ -1,7 +1,6 @@
 // Encodes a backup from the parts that a store reader yields. It works chunk by chunk, so memory use is
 // bounded.
 
-import { asBuffer } from '../base/bytes.js';
 import type { SavedPart, SavedVersion } from '../kv/backup/types.js';
 import { encodeAccessItems } from './access-body.js';
 import {
@@ -11,6 +10,7 @@ import {
   encodeVersions,
   zeroTotals,
   versionBytes,
+  versionsBodyBytes,
   type BackupTotals,
 } from './bodies.js';
 import { bodyBytesTarget, FrameWriter } from './frames.js';
@@ -38,7 +38,7 @@ export class BackupEncoder {
     }
     this.totals = addVersionsToTotals(this.totals, part.versions);
     return splitIntoChunks(part.versions).map((versions) =>
-      this.frameWriter.write('versions', asBuffer(encodeVersions(versions))),
+      this.frameWriter.writeInPlace('versions', versionsBodyBytes(versions), (body) => encodeVersions(versions, body)),
     );
   }
 

@@ -59,19 +59,29 @@ export class FrameWriter {
 
   /** Encodes the next frame. The first one is preceded by the file's preamble. */
   write(kind: FrameKind, body: Uint8Array, packing: Compression = 'plain'): Uint8Array {
+    return this.writeInPlace(kind, body.length, (target) => target.set(body), packing);
+  }
+
+  /** Like `write`, without a copy of the body. `fillBody` must write all `bodyBytes` bytes. */
+  writeInPlace(
+    kind: FrameKind,
+    bodyBytes: number,
+    fillBody: (body: Buffer) => void,
+    packing: Compression = 'plain',
+  ): Uint8Array {
     const begin = this.frameCount === 0 ? preambleBytes : 0;
-    const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + body.length);
+    const bytes = Buffer.allocUnsafe(begin + frameHeaderBytes + bodyBytes);
     if (begin > 0) {
       bytes.set(backupMagic);
       bytes.writeUInt32BE(this.formatVersion, backupMagic.length);
       this.checksum = crc32(bytes.subarray(0, begin));
     }
-    bytes.writeUInt32BE(body.length, begin + 4);
+    bytes.writeUInt32BE(bodyBytes, begin + 4);
     bytes.writeUInt32BE(this.frameCount++, begin + 8);
     bytes[begin + 12] = frameKinds[kind];
     bytes[begin + 13] = packing === 'deflated' ? 1 : 0;
     bytes.writeUInt16BE(0, begin + 14);
-    bytes.set(body, begin + frameHeaderBytes);
+    fillBody(bytes.subarray(begin + frameHeaderBytes));
     this.checksum = crc32(bytes.subarray(begin + 4), this.checksum);
     bytes.writeUInt32BE(this.checksum, begin);
     return bytes;

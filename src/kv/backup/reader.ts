@@ -11,7 +11,7 @@ import { recordKinds } from '../record-kinds.js';
 import {
   accessPrefix,
   prefixRange,
-  historyRangeAfter,
+  historyPageRange,
   revisionTimePrefix,
   ttlLeasePrefix,
   versionKey,
@@ -33,12 +33,9 @@ import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
-/** A read takes several ticks of the event loop, whatever its size, so small pages would be slow on a busy node. */
-const pageBytesMax = 1_048_576;
-const pageRecordsMax = 1_024;
 /**
  * The page size when only current versions are wanted. Checking this many versions takes about two
- * milliseconds.
+ * milliseconds, as long as decoding a history page.
  */
 const currentOnlyPageRecordsMax = 256;
 
@@ -104,7 +101,7 @@ export class BackupStateReader {
     }
     const range =
       phase === 'versions'
-        ? { ...historyRangeAfter(this.position, revision, pageRecordsMax), bytesMax: pageBytesMax }
+        ? historyPageRange(this.position, revision)
         : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
     const limit = this.currentOnly ? currentOnlyPageRecordsMax : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {
