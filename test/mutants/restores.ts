@@ -217,25 +217,37 @@ export const restoreMutants: readonly Mutant[] = [
   {
     id: 'RCV1',
     name: 'a restore trusts the clock above a cluster that was ahead of it',
-    test: { file: 'test/server/restore-moment.test.ts', name: 'needs no margin if it kept to the clock' },
+    test: {
+      file: 'test/server/restore-moment.test.ts',
+      name: "another cluster's backup needs no margin if it kept to the clock; short: false",
+    },
     edits: [{ file: 'kv/backup/revision-offset.ts', find: 'return wasWithinRule &&', replace: 'return' }],
   },
   {
     id: 'RCV2',
     name: 'a restore trusts the times of a wrong clock',
-    test: { file: 'test/server/restore-moment.test.ts', name: 'a time is refused if the logged time was ahead' },
+    test: {
+      file: 'test/server/restore-moment.test.ts',
+      name: 'a time is refused if the logged time was ahead, and a revision is not',
+    },
     edits: [{ file: 'server/backup/moment-source.ts', find: 'if (period !== undefined)', replace: 'if (false)' }],
   },
   {
     id: 'RCV3',
     name: 'a restore continues after a failed batch',
-    test: { file: 'test/server/restore.test.ts', name: 'fails whichever batch fails' },
+    test: {
+      file: 'test/server/restore.test.ts',
+      name: 'fails whichever batch fails, although it builds the next one meanwhile',
+    },
     edits: [{ file: 'server/backup/pipelined-writer.ts', find: 'return started(earlierError);', replace: ';' }],
   },
   {
     id: 'RCV4',
     name: 'a large delete erases its own history',
-    test: { file: 'test/server/history-retention.test.ts', name: 'for the whole period' },
+    test: {
+      file: 'test/server/history-retention.test.ts',
+      name: 'keeps the history of one delete for the whole period, and then drops nothing younger',
+    },
     edits: [{ file: 'server/replica/history-retention.ts', find: 'this.peaks.fallSince(periodStart)', replace: '0' }],
   },
 ];
