@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const restore = { file: 'test/kv/ttl-leases.test.ts', name: 'subtracts the time since the backup from each TTL' };
+const restore = { file: 'test/kv/ttl-leases.test.ts', name: 'subtracts the time since the backup from each TTL: 0 ms' };
 
 export const ttlKeyMutants: readonly Mutant[] = [
   {
@@ -26,13 +26,19 @@ export const ttlKeyMutants: readonly Mutant[] = [
   {
     id: 'TTL3',
     name: 'a client keeps using an ordinary lease for TTLs after an upgrade',
-    test: { file: 'test/client/ttl-keys.slow.test.ts', name: 'follow the format level' },
+    test: {
+      file: 'test/client/ttl-keys.slow.test.ts',
+      name: 'follow the format level, when a cluster is upgraded and when it is restored from an older backup',
+    },
     edits: [{ file: 'client/leases/shared-leases.ts', find: 'now.nowMs >= lease.levelCheckAtMs', replace: 'false' }],
   },
   {
     id: 'TTL4',
     name: "a mirror's copy makes a key with a TTL permanent",
-    test: { file: 'test/cli/mirror-ttl.slow.test.ts', name: 'keys keep their time left through the copy' },
+    test: {
+      file: 'test/cli/mirror-ttl.slow.test.ts',
+      name: 'keys keep their time left through the copy, later changes and a failover',
+    },
     edits: [{ file: 'mirror/copy.ts', find: '{ ...put, expiresAtMs }', replace: 'put' }],
   },
 ];
