@@ -11,6 +11,8 @@ trap 'rm -rf "$scratch"' EXIT
 # Set KVORUM_CI_PROGRAMS to a directory to keep the downloaded programs between runs.
 programs=${KVORUM_CI_PROGRAMS:-$scratch/programs}
 optional_stages=()
+# A stage returns this if the machine cannot run it. It then counts as not passed.
+not_run_code=77
 source .ci/programs.sh
 
 # select_stages [NAME...]: limits the run to these stages. Without names, all of `stages` run.
@@ -34,7 +36,7 @@ run_stages() {
     is_selected "$name" || continue
     echo "== stage $name"
     started=$SECONDS result=passed
-    "stage_${name//-/_}" || result=failed
+    "stage_${name//-/_}" || if [ $? = "$not_run_code" ]; then result=not-run; else result=failed; fi
     echo "$result $((SECONDS - started))" >"$scratch/$name.stage"
   done
 }

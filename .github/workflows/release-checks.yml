@@ -22,6 +22,7 @@ jobs:
           - sweep
           - long
           - endurance
+          - compose
           - seeds
           - new-seeds
           - mutants
