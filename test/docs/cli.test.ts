@@ -33,7 +33,9 @@ const optionHead = ['option', 'description', 'default'];
 function commandSection(command: Command): string {
   const names = command.registeredArguments.map((argument) => argumentRow(argument)[0]?.replaceAll('`', ''));
   const options = command.options.filter((option) => !option.hidden);
-  const own = options.filter((option) => !isShared(option));
+  // A command with its own `--endpoints` takes only some of the shared options, so it lists them.
+  const hasOwnEndpoints = options.some((option) => option.long === '--endpoints' && !isShared(option));
+  const own = options.filter((option) => hasOwnEndpoints || !isShared(option));
   const rows = [...command.registeredArguments.map(argumentRow), ...own.map(optionRow)];
   const talks = own.length < options.length ? ' Also takes the shared options.' : '';
   const head = `### \`kvorum ${[fullCommandName(command), ...names].join(' ')}\``;

@@ -18,7 +18,9 @@ const externalNames: ReadonlySet<string> = new Set(
     // Protocols and their specifications
     'canceled connection keyIdentifier lastApplied minReadySeconds oneof X509_supported_extension',
     // System calls and programs
-    'actionlint flock micromamba PIPE_BUF pread',
+    'actionlint flock micromamba PIPE_BUF podman pread',
+    // Variables of the shell scripts
+    'KVORUM_TEST_ENGINE KVORUM_TEST_IMAGES',
   ].flatMap((names) => names.split(' ')),
 );
 
