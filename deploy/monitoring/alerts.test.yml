@@ -956,6 +956,8 @@ tests:
   - name: KvorumOverloaded fires
     interval: 1m
     input_series:
+      - series: kvorum_write_backlog_reports_total{job="kvorum", instance="n2"}
+        values: 0+12x30
       - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="OVERLOADED"}
         values: 0+10x30
     alert_rule_test:
@@ -967,24 +969,15 @@ tests:
             exp_annotations:
               summary: n1 gets writes faster than the cluster applies them.
               runbook: docs/operations/runbook.md#kvorumoverloaded
-  - name: KvorumOverloaded fires while clients hold back their writes
-    interval: 1m
-    input_series:
-      - series: kvorum_write_backlog_reports_total{job="kvorum", instance="n1"}
-        values: 0+12x30
-      - series: kvorum_write_backlog_reports_total{job="kvorum", instance="n2"}
-        values: 0+1x30
-    alert_rule_test:
-      - alertname: KvorumOverloaded
-        eval_time: 20m
-        exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+          - exp_labels: { severity: warning, job: kvorum, instance: n2 }
             exp_annotations:
-              summary: n1 gets writes faster than the cluster applies them.
+              summary: n2 gets writes faster than the cluster applies them.
               runbook: docs/operations/runbook.md#kvorumoverloaded
   - name: KvorumOverloaded stays quiet
     interval: 1m
     input_series:
+      - series: kvorum_write_backlog_reports_total{job="kvorum", instance="n2"}
+        values: 0+1x30
       - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="OVERLOADED"}
         values: 10+0x30
       - series: kvorum_writes_refused_total{job="kvorum", instance="n1", code="NO_SPACE"}
