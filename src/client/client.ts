@@ -155,6 +155,7 @@ export class KvorumClient implements Kvorum {
       call: this.#call.bind(this),
       write: (operation, options) => this.#write(operation, options),
       commit: (operation, options) => this.#commit(operation, options),
+      readTtlLeases: (leases, options) => this.#leaseTimes.readTtlLeases(leases, options),
     };
     this.access = new AccessClient(this.#requester, this.clock);
     this.#updateRunner = parent ? parent.#updateRunner : new UpdateRunner(engine);

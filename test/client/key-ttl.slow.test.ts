@@ -48,6 +48,32 @@ test('another user reads, keeps, sets and removes a TTL, and the other keys of t
   ]);
 });
 
+test("an undo restores another user's keys with the time that their TTLs have left", async () => {
+  const world = await accessWorld({ nodes: 1 });
+  const { kv: web } = await world.user('web', readWrite('c/'));
+  const { kv } = await world.user('support', readWrite('c/'));
+  await web.batch([
+    { put: 'c/deleted', value: '1', ttlMs },
+    { put: 'c/overwritten', value: '1', ttlMs: 2 * ttlMs },
+    { put: 'c/permanent', value: '1' },
+    { put: 'c/leased', value: '1', lease: await web.grantLease({ ttlMs }) },
+  ]);
+  const { revision } = await kv.batch([
+    { delete: 'c/deleted' },
+    { put: 'c/overwritten', value: '2' },
+    { put: 'c/permanent', value: '2', ttlMs },
+    { delete: 'c/leased' },
+  ]);
+  await world.cluster.advance(minuteMs);
+  await kv.undo(revision, { prefix: 'c/' });
+  expect(await minutesLeft(world.admin)).toEqual({
+    'c/deleted': 1,
+    'c/overwritten': 3,
+    'c/permanent': null,
+    'c/leased': null,
+  });
+});
+
 test('setTtl is a conditional write that creates no key, also in a collection', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const carts = cluster.client().collection('carts/', z.number());

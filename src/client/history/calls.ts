@@ -3,7 +3,8 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { DeleteOperation, PutOperation, Revision, TransactionOperation } from '../../kv/commands.js';
-import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
+import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
+import type { LeaseTime, TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { responseOrThrow, previousEntryReadError } from '../call-errors.js';
 import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
@@ -23,6 +24,7 @@ export interface Requester {
     options: CallOptions,
   ): Promise<EngineResponses[Kind] | KvorumError>;
   write(operation: PutOperation | DeleteOperation, options: WriteOptions): Promise<WriteResponse>;
+  readTtlLeases(leases: LeaseTimesRequest['leases'], options: CallOptions): Promise<LeaseTime[]>;
   commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse>;
 }
 
@@ -42,6 +44,7 @@ export function createHistoryCalls(requester: Requester, options: WriteOptions):
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
     get: (key, revision) => send<'get'>(buildGetAtRevision(key, revision)),
+    ttlLeases: (leases) => requester.readTtlLeases(leases, within()),
     commit: (operation) => requester.commit(operation, { ...within(), guard: options.guard }),
   };
 }

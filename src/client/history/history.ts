@@ -2,8 +2,18 @@
 
 import { toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import type { ChangeRecord, Compare, KeyRecord, KeySpan, Revision, TransactionOperation } from '../../kv/commands.js';
-import type { ChangesResponse, GetResponse, TransactionResponse } from '../../wire/clients/responses.js';
+import {
+  kvLimits,
+  type ChangeRecord,
+  type Compare,
+  type KeyRecord,
+  type KeySpan,
+  type LeaseId,
+  type Revision,
+  type TransactionOperation,
+} from '../../kv/commands.js';
+import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
+import type { ChangesResponse, GetResponse, LeaseTime, TransactionResponse } from '../../wire/clients/responses.js';
 import { subRevisionMax, wireLimits } from '../../wire/limits.js';
 import { formatKey } from '../call-errors.js';
 import { storeLimits } from '../engine/limits.js';
@@ -18,6 +28,8 @@ export interface HistoryCalls {
   changes(span: KeySpan, after: ChangePosition, revision: Revision): Promise<ChangesResponse>;
   /** `revision` must be at least 1. */
   get(key: ByteString, revision: Revision): Promise<GetResponse>;
+  /** Those of the leases that are TTL leases and have not ended. */
+  ttlLeases(leases: LeaseTimesRequest['leases']): Promise<LeaseTime[]>;
   commit(operation: TransactionOperation): Promise<TransactionResponse>;
 }
 
@@ -75,9 +87,10 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
   const last = await readLastChanges(calls, span, revision - 1, revision);
   const keys = [...last.keys()].sort();
   const before = await readRecordsAt(calls, keys, revision - 1);
+  const expiries = await readExpiries(calls, before);
   const success = keys.flatMap((key, at): WriteOperation[] => {
     const record = before[at];
-    if (record !== undefined) return [{ kind: 'put', key, value: record.value }];
+    if (record !== undefined) return [{ kind: 'put', key, value: record.value, ...expiries.get(record.leaseId) }];
     return last.get(key)?.deleted === true ? [] : [{ kind: 'delete', key }];
   });
   const compare = unchangedSinceCompares(revision, keys, last);
@@ -98,6 +111,24 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
     {
       details: { operation: 'undo', revision, changed: written },
     },
+  );
+}
+
+/** The time left of the records' TTLs. The keys get new leases, because the old ones may belong to another user. */
+async function readExpiries(
+  calls: HistoryCalls,
+  records: readonly (KeyRecord | undefined)[],
+): Promise<Map<LeaseId, { readonly ttlMs: number }>> {
+  const keyByLease = new Map<LeaseId, ByteString>();
+  for (const record of records)
+    if (record !== undefined && record.leaseId !== 0) keyByLease.set(record.leaseId, record.key);
+  const leases = await calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
+  const { leaseTtlMsMin, leaseTtlMsMax } = kvLimits;
+  return new Map(
+    leases.map(({ leaseId, remainingMs }) => [
+      leaseId,
+      { ttlMs: Math.max(leaseTtlMsMin, Math.min(leaseTtlMsMax, remainingMs)) },
+    ]),
   );
 }
 
