@@ -43,9 +43,9 @@ describe('README', () => {
     expect(result.code).toBe(0);
   });
 
-  test('its client example and its testing example compile', () => {
+  test('its client example and its testing examples compile', () => {
     const examples = [...blocks('js'), ...blocksOf(page('guides/testing'), 'ts')];
-    expect(examples).toHaveLength(2);
+    expect(examples).toHaveLength(3);
     expect(compileErrorsOf(examples)).toEqual([]);
   });
 

@@ -88,9 +88,12 @@ describe('kvorum/testing', () => {
     expect(code).toBe(0);
   });
 
-  test('its documented example runs with the expected output', async () => {
+  test.each([
+    [0, ['3 true', 'UNAVAILABLE']],
+    [1, ['1 0']],
+  ])('its documented example %i runs with the expected output', async (index, expected) => {
     const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
-    const [example = ''] = blocksOf(page, 'ts');
+    const example = blocksOf(page, 'ts')[index] ?? '';
     expect(example).toContain('kvorum/testing');
     // TypeScript's output for `await using` runs on plain Node 20.
     const { outputText } = ts.transpileModule(example, {
@@ -98,7 +101,7 @@ describe('kvorum/testing', () => {
     });
     const { stdout, stderr } = await run(outputText);
     expect(stderr).toBe('');
-    expect(stdout.trim().split('\n')).toEqual(['3 true', 'UNAVAILABLE']);
+    expect(stdout.trim().split('\n')).toEqual(expected);
   });
 
   test('exports what its documentation names', async () => {

@@ -29,6 +29,9 @@ export class TestClientEngine extends ClientEngine {
   /** The latest connection to each address. */
   private readonly connectionByAddress = new Map<string, Connection>();
   private isClosing = false;
+  private isDead = false;
+  /** The calls and waits of this client that keep virtual time running. */
+  private timeHoldCount = 0;
 
   constructor(name: string, context: ClientContext, env: ClientEnv, options: EngineOptions) {
     super(env, options);
@@ -59,12 +62,12 @@ export class TestClientEngine extends ClientEngine {
   }
 
   protected override wrapCallback(request: EngineRequest, done: EngineCallback): EngineCallback {
-    const { time, trace, isDisposed } = this.testContext;
+    const { trace, isDisposed } = this.testContext;
     const description = formatForTrace(requestFormatters, request);
-    time.beginCall();
+    this.beginCallerWait();
     trace(this.name, description);
     return (result) => {
-      time.endCall();
+      this.endCallerWait();
       const isGone = KvorumError.is(result, 'CLOSED') && isDisposed();
       trace(
         this.name,
@@ -75,20 +78,30 @@ export class TestClientEngine extends ClientEngine {
   }
 
   override beginCallerWait(): void {
+    if (this.isDead) return;
+    this.timeHoldCount += 1;
     this.testContext.time.beginCall();
   }
 
   override endCallerWait(): void {
+    if (this.isDead) return;
+    this.timeHoldCount -= 1;
     this.testContext.time.endCall();
   }
 
+  /** The calls of a dead process never complete, so they must not keep virtual time running. */
+  onProcessDied(): void {
+    while (this.timeHoldCount > 0) this.endCallerWait();
+    this.isDead = true;
+  }
+
   override close(done: () => void): void {
-    const { time, trace } = this.testContext;
+    const { trace } = this.testContext;
     this.isClosing = true;
-    time.beginCall();
+    this.beginCallerWait();
     trace(this.name, 'closes');
     super.close(() => {
-      time.endCall();
+      this.endCallerWait();
       done();
     });
   }

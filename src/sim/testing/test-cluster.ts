@@ -236,26 +236,34 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Simulates a power loss: some unsynced data is lost, and peers are not notified that the connections are
-   * gone. The node stays down until `restart`.
+   * gone. A node stays down until `restart`. A client dies as with `kill`.
    */
   crash(node: string | undefined): void {
-    const machine = this.#requireRunningMachine(node, 'crash');
-    this.#recordAction(`crash ${machine.name}`);
-    this.#takeDown(machine, 'power');
+    this.#endProcess(node, 'crash');
   }
 
   /**
-   * Kills the node's process, like `kill -9`: its files are kept and its connections close. The node stays
+   * Kills the process of a node or client, like `kill -9`: its connections close. A node keeps its files, and stays
    * down until `restart`.
+   *
+   * A client is given by its name, and stays dead. It revokes nothing, so its leases and locks remain until they
+   * expire. Its timers never fire and its calls never settle, except for `close`, so the code that awaits them stops.
+   *
+   * @example
+   * ```ts
+   * await cluster.client({ name: 'worker' }).lock('locks/report', { ttlMs: 5_000 });
+   * cluster.kill('worker');
+   * await cluster.client().lock('locks/report'); // acquired when the lease has expired
+   * ```
    */
   kill(node: string | undefined): void {
-    const machine = this.#requireRunningMachine(node, 'kill');
-    this.#recordAction(`kill ${machine.name}`);
-    this.#takeDown(machine, 'kill');
+    this.#endProcess(node, 'kill');
   }
 
   /** Starts a node that is down, with its existing disk. */
   restart(node: string | undefined): void {
+    if (node !== undefined && this.#findClientProcess(node, 'restart') !== undefined)
+      throw check.wrongStateError(node, 'a client', 'restart', 'kill it, and create another with client()');
     const machine = this.#requireMachine(node);
     if (machine.isUp) {
       throw check.wrongStateError(machine.name, this.status(node).state, 'restart', 'crash or kill it first');
@@ -555,8 +563,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   #requirePausable(host: string | undefined, action: string): Pausable {
-    this.#assertOpen();
-    const process = host === undefined ? undefined : this.#clientProcessByName.get(host);
+    const process = this.#findClientProcess(host, action);
     if (host !== undefined && process !== undefined) {
       const { state } = process;
       return { name: host, state, pause: () => process.pause(), resume: () => process.resume('timersFirst') };
@@ -565,6 +572,32 @@ export class TestCluster implements AsyncDisposable {
     const { state } = this.status(host);
     const { name } = machine;
     return { name, state, pause: () => machine.pause(), resume: () => machine.resume('messagesFirst') };
+  }
+
+  /** Returns `undefined` if `host` is not a client, and throws if it is a dead one. */
+  #findClientProcess(host: string | undefined, action: string): VirtualProcess | undefined {
+    this.#assertOpen();
+    const process = host === undefined ? undefined : this.#clientProcessByName.get(host);
+    if (process?.state !== 'dead') return process;
+    throw check.wrongStateError(process.name, 'a dead client', action, 'create another with client()');
+  }
+
+  #endProcess(host: string | undefined, action: 'crash' | 'kill'): void {
+    const kind = action === 'crash' ? 'power' : 'kill';
+    const process = this.#findClientProcess(host, action);
+    if (process === undefined) {
+      const machine = this.#requireRunningMachine(host, action);
+      this.#recordAction(`${action} ${machine.name}`);
+      this.#takeDown(machine, kind);
+      return;
+    }
+    const { name } = process;
+    this.#recordAction(`${action} ${name}`);
+    process.kill();
+    this.#world.network.detach(process, name, kind);
+    this.#clientEngines.find((engine) => engine.name === name)?.onProcessDied();
+    // The cleanup of the test, and that of the cluster, must not wait for a dead process.
+    Object.defineProperty(this.#clientByName.get(name), 'close', { value: () => Promise.resolve() });
   }
 
   #takeDown(machine: Machine, kind: 'power' | 'kill'): void {
