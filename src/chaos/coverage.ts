@@ -6,6 +6,7 @@ import { computeStats, type ChaosStats } from './report/stats.js';
 import { analyzeLeadership, type LeaderChange, type LeaderGap, type LeadershipAnalysis } from './leadership.js';
 import { OutageIndex } from './fault-attribution.js';
 import { faultSpecByName, type PlannedFault } from './plan.js';
+import { pacedRequestRateScale } from './program-plan.js';
 import { targetOperationsPerSecond, type ChaosEvidence } from './run.js';
 import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from './format.js';
 
@@ -56,6 +57,9 @@ const injectedFaultShareMin = 1 / 2;
  */
 const leaderChangesPerFaultMin = 1 / 4;
 
+/** A paced plan has fewer faults on a busy machine, but needs one in each period of this length. */
+const pacedFaultIntervalMsMax = 20_000;
+
 export function computeCoverage(evidence: ChaosEvidence): Coverage {
   const stats = computeStats(evidence);
   const leadership = analyzeLeadership(evidence);
@@ -89,13 +93,16 @@ function computeMeasures(
   // An interrupted run is measured against its actual duration.
   const lengthMs = Math.min(plan.durationMs, (loadToNs - loadFromNs) / 1e6);
   const displacedIds = new Set(faults.filter(({ isDisplaced }) => isDisplaced === true).map(({ id }) => id));
-  const due = plan.faults.filter(({ id, atMs }) => atMs < lengthMs && !displacedIds.has(id));
+  const isPaced = plan.isPaced === true;
+  const reachedIds = new Set(faults.map(({ id }) => id));
+  const due = plan.faults.filter(
+    ({ id, atMs }) => (isPaced ? reachedIds.has(id) : atMs < lengthMs) && !displacedIds.has(id),
+  );
+  const pacedFaultsMin = isPaced ? Math.floor(lengthMs / pacedFaultIntervalMsMax) : 0;
+  const requestsPerSecond = targetOperationsPerSecond * (isPaced ? pacedRequestRateScale : 1);
   // A command that exits before the first fault has been tested by none.
   const faultsMin = programs === undefined ? 0 : Math.min(1, plan.faults.length);
-  const half = Math.max(
-    1,
-    Math.ceil((lengthMs / 1_000) * (targetOperationsPerSecond / 2) * acknowledgedRequestFractionMin),
-  );
+  const half = Math.max(1, Math.ceil((lengthMs / 1_000) * (requestsPerSecond / 2) * acknowledgedRequestFractionMin));
   const endsLeader = ({ kind, scope }: PlannedFault): boolean =>
     scope === 'leader' && faultSpecByName[kind].exclusiveResource === 'process' && kind !== 'pause';
   return [
@@ -104,7 +111,7 @@ function computeMeasures(
     {
       name: 'faults',
       found: stats.faultsDone,
-      least: Math.max(faultsMin, Math.floor(due.length * injectedFaultShareMin)),
+      least: Math.max(faultsMin, pacedFaultsMin, Math.floor(due.length * injectedFaultShareMin)),
     },
     {
       name: 'leader changes',

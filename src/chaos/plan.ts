@@ -294,6 +294,15 @@ export const clientSideFaults: readonly FaultName[] = faultNames.filter(
   (name) => !faultSpecByName[name].needsManagedCluster,
 );
 
+/** The names that `--faults` takes for several faults. None includes `rot` or a fault that destroys the cluster. */
+export const faultsByGroupName: ReadonlyMap<string, readonly FaultName[]> = new Map<string, readonly FaultName[]>([
+  ['partition', ['one-way', 'isolate', 'split', 'ring', 'flapping']],
+  ['network', faultNames.filter((name) => faultSpecByName[name].group === 'network' || name === 'clients')],
+  ['process', ['kill', 'restart', 'pause']],
+  ['disk', faultNames.filter((name) => faultSpecByName[name].group === 'disk' && name !== 'rot')],
+  ['app', appFaults],
+]);
+
 export interface PlannedFault {
   /** Faults are numbered from 1, in the order of `atMs`. */
   readonly id: number;
@@ -304,6 +313,8 @@ export interface PlannedFault {
   readonly scope: FaultScope;
   /** The target, if a scenario has chosen it. It overrides `scope`. */
   readonly nodeId?: string | undefined;
+  /** For `clients`: requests arrive and responses are blocked. By default, `dice` chooses the effect. */
+  readonly blocksResponses?: true;
   /** The seed for choices that are made when the fault starts. */
   readonly dice: number;
 }
@@ -322,6 +333,8 @@ export interface ChaosPlan {
   readonly seed: number;
   readonly nodes: number;
   readonly durationMs: number;
+  /** Set if each fault waits for the programs to recover from the one before, so that `atMs` is only nominal. */
+  readonly isPaced?: true;
   readonly faults: readonly PlannedFault[];
   /** Set if the faults include `app-pause`. */
   readonly leaseFaults?: readonly PlannedLeaseFault[];
@@ -368,7 +381,7 @@ export function makePlan(options: PlanOptions): ChaosPlan {
   return options.faults.includes('app-pause') ? { ...plan, leaseFaults: planLeaseFaults(plan) } : plan;
 }
 
-function planLeaseFaults({ seed, durationMs, faults }: ChaosPlan): PlannedLeaseFault[] {
+export function planLeaseFaults({ seed, durationMs, faults }: ChaosPlan): PlannedLeaseFault[] {
   const prng = new Prng(seed ^ 0x1ea5e);
   return Array.from({ length: Math.ceil(durationMs / leaseFaultIntervalMs) }, (_, index) => {
     const quietFromMs =

@@ -5,6 +5,7 @@ import { assertNever } from '../base/assert.js';
 import type { FaultRecord } from './faults/injector.js';
 import { outlastedTtlMsMax, type UntestedLease } from './faults/lease-faults.js';
 import { formatCount, formatDuration, formatNumber } from './format.js';
+import type { LeaderGap } from './leadership.js';
 import type { OutputLine, ProgramRecord } from './programs.js';
 import type { ChaosEvidence } from './run.js';
 
@@ -65,11 +66,23 @@ export function measureExposure(record: ProgramRecord, allFaults: readonly Fault
     ({ done, programs = [], fromNs, toNs }) =>
       done === 'done' && programs.includes(id) && processes.some((one) => one.fromNs <= toNs && one.toNs >= fromNs),
   );
-  const faults: Record<string, number> = {};
-  for (const { kind } of met) faults[kind] = (faults[kind] ?? 0) + 1;
+  const faults = countFaultsByKind(met);
   const lastLines = linesOfFirstFailure(record).slice(-lastLinesMax);
   const words = describeExposure(record, faults, met);
   return { id, role, connections, faults, words, lastLines: lastLines.map(({ text }) => text) };
+}
+
+function countFaultsByKind(faults: readonly FaultRecord[]): ProgramExposure['faults'] {
+  const countByKind: Record<string, number> = {};
+  for (const { kind } of faults) countByKind[kind] = (countByKind[kind] ?? 0) + 1;
+  return countByKind;
+}
+
+function formatFaultCounts(countByKind: ProgramExposure['faults']): string {
+  return Object.entries(countByKind)
+    .sort(([, a], [, b]) => b - a)
+    .map(([kind, count]) => `${formatNumber(count)} ${kind}`)
+    .join(', ');
 }
 
 function describeExposure(
@@ -82,41 +95,70 @@ function describeExposure(
     connectionCount === 0 ? 'never connected to KVORUM_ENDPOINTS' : formatCount(connectionCount, 'connection');
   if (role === 'check') return `${connections}; ran after the faults`;
   if (met.length === 0) return `${connections}; met no fault`;
-  const kinds = Object.entries(countByKind)
-    .sort(([, a], [, b]) => b - a)
-    .map(([kind, count]) => `${formatNumber(count)} ${kind}`);
   const outlasting = met.find(({ outlastedLease }) => outlastedLease === true);
   const lease = outlasting === undefined ? '' : `; ${outlasting.words}`;
-  return `${connections}; met ${formatCount(met.length, 'fault')} (${kinds.join(', ')})${lease}`;
+  return `${connections}; met ${formatCount(met.length, 'fault')} (${formatFaultCounts(countByKind)})${lease}`;
 }
+
+export const totalMissAdvice =
+  'Nothing of yours was tested. Take the addresses from KVORUM_ENDPOINTS, as connect() does without endpoints.';
 
 /** If the run has a command or services and none of them connected, returns a sentence that says so. */
 export function describeTotalMiss(exposures: readonly ProgramExposure[]): string | undefined {
   const subjects = exposures.filter(({ role }) => role !== 'check');
   if (subjects.length === 0 || subjects.some(({ connections }) => connections > 0)) return undefined;
   const ids = subjects.map(({ id }) => id).join(', ');
-  return `${ids} never connected to the cluster under test, so nothing of yours was tested. Take the addresses from KVORUM_ENDPOINTS, as connect() does without endpoints.`;
+  return `${ids} never connected to the cluster under test.`;
 }
 
-/** A sentence that names what a run with some connections did not test. Empty if there is nothing to name. */
-export function describePartialMiss(exposures: readonly ProgramExposure[], evidence: ChaosEvidence): string {
-  const parts = exposures.flatMap(({ id, role, connections, faults }) => {
+/** The programs that a run with some connections did not test, each with the reason. */
+export function listUntestedPrograms(exposures: readonly ProgramExposure[], evidence: ChaosEvidence): string[] {
+  return exposures.flatMap(({ id, role, connections, faults }) => {
+    // A load generator may call only the services.
+    if (role === 'command' && connections === 0) return [];
     // A check with its own addresses has verified another cluster. One that did not run is reported as skipped.
     const hasRun = evidence.programs?.some((record) => record.id === id && record.processes.length > 0) === true;
     if (connections === 0 && (role !== 'check' || hasRun)) return [`${id} (never connected)`];
     if (role === 'check') return [];
     return Object.keys(faults).length === 0 && evidence.plan.faults.length > 0 ? [`${id} (met no fault)`] : [];
   });
-  if (evidence.untestedLease !== undefined) parts.push(`the expiry of ${evidence.untestedLease.description}`);
-  return parts.length === 0 ? '' : `Not tested: ${parts.join(', ')}.`;
 }
 
 /** The proxies count connections, not requests, so a program whose every request was refused has still connected. */
-export function describeMissingWrites({ programs = [], keyHistory }: ChaosEvidence): string | undefined {
-  const hasConnected = programs.some(({ role, connectionCount }) => role !== 'check' && connectionCount > 0);
-  if (!hasConnected || keyHistory === undefined || keyHistory.changes.length + keyHistory.gaps.length > 0)
-    return undefined;
-  return 'Your programs connected, but changed no key. Unless they only read, their requests failed or went to another cluster. With --tls, they must use KVORUM_CA, KVORUM_CERT and KVORUM_CERT_KEY.';
+export function wereProgramsIdle({ programs = [], programChangeCount }: ChaosEvidence): boolean {
+  return (
+    programChangeCount === 0 && programs.some(({ role, connectionCount }) => role !== 'check' && connectionCount > 0)
+  );
+}
+
+export const idleAdvice =
+  'Unless your programs only read or take locks, they got no work or their requests failed. Check that the load reaches them and, with --tls, that they use KVORUM_CA, KVORUM_CERT and KVORUM_CERT_KEY.';
+
+/** A process ends some time after the call that failed. */
+const exitDelayNsMax = 1e9;
+
+/** If a service exited by itself during an outage, returns a warning that says so. */
+export function describeExitsWithoutQuorum(
+  { programs = [] }: ChaosEvidence,
+  gaps: readonly LeaderGap[],
+): string | undefined {
+  const isInGap = (atNs: number): boolean =>
+    gaps.some(({ fromNs, toNs }) => atNs >= fromNs && atNs <= toNs + exitDelayNsMax);
+  const ids = programs
+    .filter(({ role, connectionCount }) => role === 'app' && connectionCount > 0)
+    .filter(({ processes }) => processes.some(({ outcome, toNs }) => outcome === 'failed' && isInGap(toNs)))
+    .map(({ id }) => id);
+  if (ids.length === 0) return undefined;
+  return `${ids.join(', ')} exited while the cluster had no quorum. Calls time out during an outage, even with lazy: true, so retry them, including those at startup such as kv.live().`;
+}
+
+/** One sentence with the programs' changes and the faults of the run. */
+export function describeExercise({ faults, programChangeCount }: ChaosEvidence): string {
+  const done = faults.filter((fault) => fault.done === 'done');
+  const kinds = done.length === 0 ? '' : ` (${formatFaultCounts(countFaultsByKind(done))})`;
+  const lease = done.some(({ outlastedLease }) => outlastedLease === true) ? ', including the expiry of a lease' : '';
+  const work = programChangeCount === undefined ? 'ran' : `made ${formatCount(programChangeCount, 'change')}`;
+  return `Your programs ${work} during ${formatCount(done.length, 'fault')}${kinds}${lease}.`;
 }
 
 /** Explains why no fault outlasted a lease, and what to do about it. */

@@ -15,6 +15,8 @@ export interface TrackedLease {
   listedAtNs: number;
   /** Whether a renewal has been seen. The lease of a key with a TTL has none. */
   isRenewed: boolean;
+  /** Whether it only implements the `ttlMs` of keys. Known once `ttlMs` is. */
+  holdsTtlKeys: boolean;
   keyCount: number;
 }
 
@@ -111,7 +113,12 @@ export class ProgramLeases {
   }
 
   /** Records a list of all leases, which was requested at `requestedAtNs` and arrived at `nowNs`. */
-  onLeasesListed(reports: readonly LeaseReport[], requestedAtNs: number, nowNs: number): void {
+  onLeasesListed(
+    reports: readonly LeaseReport[],
+    requestedAtNs: number,
+    nowNs: number,
+    ttlLeaseIds?: ReadonlySet<number>,
+  ): void {
     this.listedAtNs = requestedAtNs;
     for (const { id, ttlMs, remainingMs, keys } of reports) {
       // The TTL is all that distinguishes a lease without keys from those of the built-in load.
@@ -125,7 +132,8 @@ export class ProgramLeases {
       lease.ttlMs = ttlMs;
       lease.listedAtNs = requestedAtNs;
       lease.renewedAtNs = requestedAtNs - (ttlMs - remainingMs) * 1e6;
-      lease.isRenewed ||= wasRenewedAfter(lease, lease.firstSeenAtNs);
+      lease.holdsTtlKeys = ttlLeaseIds?.has(id) === true;
+      lease.isRenewed ||= !lease.holdsTtlKeys && wasRenewedAfter(lease, lease.firstSeenAtNs);
     }
     for (const [id, { lease }] of this.bareHoldingByLeaseId) {
       if (lease.listedAtNs < requestedAtNs) this.removeBareHolding(id, nowNs);
@@ -140,7 +148,14 @@ export class ProgramLeases {
 
   private trackLease(id: number, nowNs: number): TrackedLease {
     const times = { renewedAtNs: nowNs, firstSeenAtNs: nowNs, listedAtNs: -Infinity };
-    const lease = this.leaseById.get(id) ?? { id, ttlMs: undefined, ...times, isRenewed: false, keyCount: 0 };
+    const lease = this.leaseById.get(id) ?? {
+      id,
+      ttlMs: undefined,
+      ...times,
+      isRenewed: false,
+      holdsTtlKeys: false,
+      keyCount: 0,
+    };
     this.leaseById.set(id, lease);
     return lease;
   }

@@ -4,10 +4,12 @@
 import { fromByteString, prefixEnd } from '../base/bytes.js';
 import { connect, KvorumError } from '../client/index.js';
 import type { KvorumClient, RangeSelection, TlsOptions, Watch, WatchBatch } from '../client/index.js';
+import { leaseTimes } from '../client/leases/lease-times.js';
 import { requestRecordsPrefix } from '../server/access/request-records.js';
 import { abortableSleep, type RunClock } from './clock.js';
 import { toTlsProvider } from './control.js';
 import { KeyHistoryRecorder, type KeyHistory } from './key-history.js';
+import { ProgramActivity } from './program-activity.js';
 import { ProgramLeases } from './program-leases.js';
 
 export interface ProgramObserverOptions {
@@ -28,9 +30,12 @@ const catchUpTimeoutMs = 5_000;
 
 export class ProgramObserver {
   readonly leases = new ProgramLeases();
+  readonly activity = new ProgramActivity();
   private readonly options: ProgramObserverOptions;
   private readonly recorder = new KeyHistoryRecorder();
   private readonly stopController = new AbortController();
+  private listedLeaseIds = new Set<number>();
+  private ttlLeaseIds = new Set<number>();
   private client: KvorumClient | undefined;
   private watch: Watch | undefined;
   private loopsPromise: Promise<unknown> = Promise.resolve();
@@ -95,8 +100,23 @@ export class ProgramObserver {
     for (const { key, keyText, revision, entry } of events) {
       const leaseId = entry?.leaseId ?? 0;
       this.leases.onKeyChanged(keyText, leaseId, atNs);
-      if (kind === 'changes') this.recorder.add({ atNs, revision, hasLease: leaseId !== 0 }, key, entry?.value);
+      if (kind !== 'changes') continue;
+      this.activity.onKeyChanged(keyText, entry, atNs);
+      this.recorder.add({ atNs, revision, hasLease: leaseId !== 0 }, key, entry?.value);
     }
+  }
+
+  /** Finds out which of the listed leases implement the TTL of keys. Only new leases need a request. */
+  private async classifyLeases(client: KvorumClient, ids: readonly number[]): Promise<void> {
+    // The key matters only for ordinary leases.
+    const key = this.options.loadKeyPrefix;
+    const added = ids.filter((id) => !this.listedLeaseIds.has(id)).map((leaseId) => ({ leaseId, key }));
+    const found = await client[leaseTimes]().readTtlLeases(added, { timeoutMs: leaseListTimeoutMs });
+    this.ttlLeaseIds = new Set([
+      ...ids.filter((id) => this.ttlLeaseIds.has(id)),
+      ...found.map(({ leaseId }) => leaseId),
+    ]);
+    this.listedLeaseIds = new Set(ids);
   }
 
   private async pollLeases(client: KvorumClient): Promise<void> {
@@ -107,7 +127,11 @@ export class ProgramObserver {
       let pauseMs = leaseListIntervalMs;
       try {
         const reports = await client.leases({ timeoutMs: leaseListTimeoutMs });
-        this.leases.onLeasesListed(reports, requestedAtNs, clock.nowNs());
+        await this.classifyLeases(
+          client,
+          reports.map(({ id }) => id),
+        );
+        this.leases.onLeasesListed(reports, requestedAtNs, clock.nowNs(), this.ttlLeaseIds);
         pauseMs += reports.length * pauseMsPerLease;
       } catch (error) {
         if (!KvorumError.is(error)) throw error;

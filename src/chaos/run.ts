@@ -20,6 +20,7 @@ import { FaultInjector, type FaultRecord } from './faults/injector.js';
 import type { UntestedLease } from './faults/lease-faults.js';
 import type { KeyHistory } from './key-history.js';
 import { ProgramObserver } from './program-observer.js';
+import { pacedRequestRateScale } from './program-plan.js';
 import type { ClusterLoss } from './faults/cluster-loss.js';
 import type { ProxiedLinks } from './links.js';
 import { waitForExpiry } from './load/leaseholder.js';
@@ -114,6 +115,8 @@ export interface ChaosEvidence {
   readonly programs?: readonly ProgramRecord[];
   /** The changes of the programs' keys. */
   readonly keyHistory?: KeyHistory | undefined;
+  /** The programs' changes during the faults, without locks and registrations. `undefined` if it is unknown. */
+  readonly programChangeCount?: number | undefined;
   /** Set if the programs had a lease that no fault outlasted. */
   readonly untestedLease?: UntestedLease | undefined;
   /** The command line that repeats the plan. */
@@ -185,6 +188,9 @@ export class ChaosRun {
   private loadFailure: string | undefined;
   /** How long the run waited for the cluster before the programs finished. It is part of the convergence time. */
   private recoveryWaitNs = 0;
+  /** When the latest acknowledged request of the built-in load was sent. */
+  private lastServedCallNs = -Infinity;
+  private faultsEndedNs = Infinity;
   private isInterrupted = false;
   private isStopping = false;
 
@@ -227,7 +233,8 @@ export class ChaosRun {
   /** A progress line with the counts so far. */
   get progressText(): string {
     const done = this.faults.filter((record) => record.done === 'done').length;
-    const faults = `${done} of ${formatCount(this.options.plan.faults.length, 'fault')}`;
+    const { isPaced, faults: planned } = this.options.plan;
+    const faults = isPaced === true ? formatCount(done, 'fault') : `${done} of ${formatCount(planned.length, 'fault')}`;
     return `${formatCount(this.operations.length, 'operation')}, ${faults}`;
   }
 
@@ -282,6 +289,7 @@ export class ChaosRun {
       if (!signal.aborted) await this.startLoadProcesses();
       await this.startPrograms();
       await this.injectFaults();
+      this.faultsEndedNs = this.clock.nowNs();
       onPhase('healing');
       this.injector.heal();
       await this.stopLoadProcesses();
@@ -310,8 +318,28 @@ export class ChaosRun {
     const { signal } = this.stopFaultsController;
     const recordFault = (record: FaultRecord): void => this.recordFault(record);
     const context = { control, programs, tls, injector, faults, recordFault, observer, clock, signal };
-    if (scenario === undefined) await Promise.all([injector.run(plan.faults), abortableSleep(plan.durationMs, signal)]);
+    if (scenario === undefined) await Promise.all([this.runPlan(), abortableSleep(plan.durationMs, signal)]);
     else if (!signal.aborted) await scenario.run(context);
+  }
+
+  private runPlan(): Promise<void> {
+    const { isPaced, faults, durationMs } = this.options.plan;
+    if (isPaced !== true) return this.injector.run(faults);
+    return this.injector.runPaced(faults, {
+      durationMs,
+      hasServed: (afterNs) => this.lastServedCallNs > afterNs,
+      changeCount: () => this.programObserver?.activity.changeCount ?? 0,
+    });
+  }
+
+  /** Counts from the first fault on, because what a service writes at its first start does not show that it worked. */
+  private countProgramChanges(): number | undefined {
+    if (this.programObserver === undefined) return undefined;
+    const { activity, history } = this.programObserver;
+    const done = this.faults.filter((fault) => fault.done === 'done');
+    const firstNs = done.reduce((earliest, { fromNs }) => Math.min(earliest, fromNs), Infinity);
+    const count = done.length === 0 ? activity.changeCount : activity.countBetween(firstNs, this.faultsEndedNs);
+    return count === 0 && history.gaps.length > 0 ? undefined : count;
   }
 
   private recordFault(record: FaultRecord): void {
@@ -353,6 +381,7 @@ export class ChaosRun {
       ...(this.mirrorResult === undefined ? {} : { mirrorResult: this.mirrorResult }),
       ...(programs === undefined ? {} : { programs: programs.records() }),
       keyHistory: this.programObserver?.history,
+      programChangeCount: this.countProgramChanges(),
       untestedLease: this.injector.untestedLease,
       repeatCommand,
       statePeriods: seen.flatMap(({ statePeriods }) => statePeriods),
@@ -423,6 +452,8 @@ export class ChaosRun {
     const healedNs = this.clock.nowNs();
     const hasRecovered = await this.waitForRecovery(healedNs);
     this.recoveryWaitNs = this.clock.nowNs() - healedNs;
+    // The check may call a service that the last fault has killed.
+    await this.waitUntil(() => !this.injector.isAppStarting, appConnectTimeoutMs);
     if (hasRecovered) await programs.finish(this.interruptController.signal, onPhase);
     onPhase('stopping the programs');
     await programs.stopAll();
@@ -463,7 +494,7 @@ export class ChaosRun {
 
   private async startLoadProcesses(): Promise<void> {
     const { plan, loadProcessIds, clientCount, keyCount, keyPrefix, nodes, links, tls, launchLoad } = this.options;
-    const { requestRateScale = 1 } = this.options.scenario ?? {};
+    const { requestRateScale = plan.isPaced === true ? pacedRequestRateScale : 1 } = this.options.scenario ?? {};
     const seeds = new Prng(plan.seed ^ 0x10ad);
     const hasLongTimeouts = plan.faults.length > 0 && plan.faults.every(({ kind }) => kind === 'certificates');
     await Promise.all(
@@ -510,7 +541,10 @@ export class ChaosRun {
   private handleReport(id: string, report: Exclude<LoadReport, { kind: 'ready' }>): void {
     switch (report.kind) {
       case 'operations':
-        for (const operation of report.operations) this.operations.push(operation);
+        for (const operation of report.operations) {
+          this.operations.push(operation);
+          if (operation.out.st === 'ok') this.lastServedCallNs = Math.max(this.lastServedCallNs, operation.call);
+        }
         this.options.onOperations(report.operations);
         return;
       case 'orders':

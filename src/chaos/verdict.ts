@@ -19,11 +19,14 @@ import { checkLockRecords, lockRevisionBounds } from './lock-check.js';
 import { checkLeaseRecords, leaseRevisionBounds } from './lease-check.js';
 import {
   checkProgram,
-  describeMissingWrites,
-  describePartialMiss,
+  describeExitsWithoutQuorum,
   describeTotalMiss,
   describeUntestedLease,
+  idleAdvice,
+  listUntestedPrograms,
   measureExposure,
+  totalMissAdvice,
+  wereProgramsIdle,
   type ProgramExposure,
 } from './program-check.js';
 import { checkWatcherRecords } from './watch-check.js';
@@ -51,7 +54,9 @@ export interface Verdict {
    * `interrupted`: neither was found, but the run ended early.
    */
   readonly result: 'holds' | 'violated' | 'failed' | 'undecided' | 'interrupted';
-  /** A one-sentence summary. */
+  /** The result in one line. */
+  readonly headline: string;
+  /** The result, what was not tested, and the totals of the built-in load. */
   readonly summary: string;
   readonly checks: readonly Check[];
   /** The coverage, which shows how meaningful a pass is. */
@@ -102,14 +107,23 @@ export function evaluateRun(evidence: ChaosEvidence, scenarioChecks: readonly Ch
   );
   const programs = (evidence.programs ?? []).map((record) => measureExposure(record, evidence.faults));
   const overall = mergeProgramChecks(overallVerdict(evidence, checks, coverage), ofPrograms, programs, evidence);
-  const warnings = collectWarnings(evidence, coverage);
-  return { ...overall, checks: [...ofPrograms, ...checks], coverage, programs, warnings };
+  const warnings = collectWarnings(evidence, coverage, programs);
+  return { headline: overall.summary, ...overall, checks: [...ofPrograms, ...checks], coverage, programs, warnings };
 }
 
-function collectWarnings(evidence: ChaosEvidence, { ledShare }: Coverage): string[] {
-  const warnings = evidence.untestedLease === undefined ? [] : [describeUntestedLease(evidence.untestedLease)];
-  const missingWrites = describeMissingWrites(evidence);
-  if (missingWrites !== undefined) warnings.push(missingWrites);
+function collectWarnings(
+  evidence: ChaosEvidence,
+  { ledShare, gaps }: Coverage,
+  exposures: readonly ProgramExposure[],
+): string[] {
+  const warnings: string[] = [];
+  const exits = describeExitsWithoutQuorum(evidence, gaps);
+  if (exits !== undefined) warnings.push(exits);
+  const untested = listUntestedPrograms(exposures, evidence);
+  if (!evidence.isInterrupted && describeTotalMiss(exposures) !== undefined) warnings.push(totalMissAdvice);
+  else if (untested.length > 0) warnings.push(formatUntested(untested));
+  if (wereProgramsIdle(evidence)) warnings.push(idleAdvice);
+  if (evidence.untestedLease !== undefined) warnings.push(describeUntestedLease(evidence.untestedLease));
   if (ledShare < 1 / 2 && evidence.operations.length > 0) {
     warnings.push(
       `The cluster had no leader for ${formatPercent(1 - ledShare)} of the run, so clients mostly waited. Try another seed, fewer kinds of faults, or a less busy machine.`,
@@ -118,7 +132,12 @@ function collectWarnings(evidence: ChaosEvidence, { ledShare }: Coverage): strin
   return warnings;
 }
 
-type VerdictSummary = Pick<Verdict, 'result' | 'summary'>;
+function formatUntested(parts: readonly string[]): string {
+  return parts.length === 0 ? '' : `Not tested: ${parts.join(', ')}.`;
+}
+
+/** A summary without a headline is short enough to be one. */
+type VerdictSummary = Pick<Verdict, 'result' | 'summary'> & Partial<Pick<Verdict, 'headline'>>;
 
 /** A violation by kvorum comes first, because it may be the reason why a program failed. */
 function mergeProgramChecks(
@@ -132,20 +151,27 @@ function mergeProgramChecks(
   const failed = checks.filter((check) => check.result === 'violated').map(({ name }) => name);
   // A run that was interrupted may have given the programs no time to connect.
   const totalMiss = evidence.isInterrupted ? undefined : describeTotalMiss(exposures);
-  const miss = totalMiss ?? describePartialMiss(exposures, evidence);
+  const lease = evidence.untestedLease === undefined ? [] : [`the expiry of ${evidence.untestedLease.description}`];
+  const miss =
+    totalMiss === undefined
+      ? formatUntested([...listUntestedPrograms(exposures, evidence), ...lease])
+      : totalMissAdvice;
+  const idle = wereProgramsIdle(evidence) ? 'Your programs changed no key during the faults.' : '';
   const join = (...sentences: string[]): string => sentences.filter((sentence) => sentence !== '').join(' ');
+  const conclude = (merged: Verdict['result'], start: string, details = ''): VerdictSummary => ({
+    result: merged,
+    headline: join(start, idle),
+    summary: join(start, idle, miss, details),
+  });
   if (failed.length > 0) {
     const cluster = result === 'holds' ? 'No guarantee of kvorum was violated.' : summary;
-    return { result: 'failed', summary: join(`Your test failed: ${failed.join(', ')}.`, cluster, miss) };
+    return conclude('failed', join(`Your test failed: ${failed.join(', ')}.`, cluster, totalMiss ?? ''));
   }
-  if (totalMiss !== undefined) return { result: 'failed', summary: `Your test failed: ${totalMiss}` };
-  if (result !== 'holds') return { result, summary: join(summary, miss) };
+  if (totalMiss !== undefined) return conclude('failed', `Your test failed: ${totalMiss}`);
+  if (result !== 'holds') return conclude(result, summary);
   const unfinished = checks.filter((check) => check.result !== 'holds').map(({ name }) => name);
-  if (unfinished.length === 0) return { result, summary: join('Your test passed.', miss, `Built-in load: ${summary}`) };
-  return {
-    result: 'undecided',
-    summary: join(`Inconclusive: the cluster recovered too late for ${unfinished.join(', ')}.`, miss),
-  };
+  if (unfinished.length === 0) return conclude(result, 'Your test passed.', `Built-in load: ${summary}`);
+  return conclude('undecided', `Inconclusive: the cluster recovered too late for ${unfinished.join(', ')}.`);
 }
 
 type CheckOutcome = Omit<Check, 'about'>;
@@ -200,6 +226,7 @@ function overallVerdict(evidence: ChaosEvidence, checks: readonly Check[], { isE
   const lost = evidence.clusterLoss === undefined ? 'lost' : 'in the backup lost';
   return {
     result: 'holds',
+    headline: `Every guarantee held: ${through}.`,
     summary: `Every guarantee held: ${through}, no acknowledged write ${lost}, none applied twice.`,
   };
 }

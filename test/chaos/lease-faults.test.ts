@@ -7,6 +7,7 @@ import { FaultInjector, type FaultRecord } from '../../src/chaos/faults/injector
 import { ProxiedLinks, type LinkRule } from '../../src/chaos/links.js';
 import { appFaults, makePlan, type FaultName } from '../../src/chaos/plan.js';
 import { ProgramLeases } from '../../src/chaos/program-leases.js';
+import { makeProgramPlan } from '../../src/chaos/program-plan.js';
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -27,6 +28,8 @@ interface Holder {
   readonly fromMs?: number;
   /** Its first lease is granted a second after the process that requested it has exited. */
   readonly hasLateGrant?: true;
+  /** Its lease implements the TTL of a key. */
+  readonly holdsTtlKeys?: true;
 }
 
 interface ModelLease {
@@ -88,7 +91,8 @@ class Model {
     const reports = this.leases.map(({ id, holder: { ttlMs }, renewedAtMs }) => {
       return { id, ttlMs, remainingMs: renewedAtMs + ttlMs - nowMs, keys: 1 };
     });
-    this.tracker.onLeasesListed(reports, nowNs, nowNs);
+    const ttlLeaseIds = new Set(this.leases.filter(({ holder }) => holder.holdsTtlKeys).map(({ id }) => id));
+    this.tracker.onLeasesListed(reports, nowNs, nowNs, ttlLeaseIds);
   }
 
   private advance(lease: ModelLease, nowMs: number): void {
@@ -125,16 +129,19 @@ interface RunOptions {
   readonly seconds?: number;
   readonly appIds?: string[];
   readonly faults?: readonly FaultName[];
+  readonly isPaced?: true;
   readonly stopAtMs?: number;
 }
 
 async function run(holders: readonly Holder[], options: RunOptions = {}) {
   const { seed = 1, seconds = 60, appIds = ['app1'], faults = ['isolate', 'pause', ...appFaults] } = options;
   const model = new Model(holders, appIds);
-  const plan = makePlan({ seed, nodes: 3, durationMs: seconds * 1_000, faults });
+  const plan = (options.isPaced ? makeProgramPlan : makePlan)({ seed, nodes: 3, durationMs: seconds * 1_000, faults });
   const links = new ProxiedLinks([], [], 1);
   links.addRule = (rule) => void model.rules.add(rule);
   links.removeRule = (rule) => void model.rules.delete(rule);
+  // A restarted service connects at once.
+  if (options.isPaced) links.dialCount = () => Date.now();
   const records: FaultRecord[] = [];
   const injector = new FaultInjector({
     nodeIds: ['n1', 'n2', 'n3'],
@@ -150,7 +157,10 @@ async function run(holders: readonly Holder[], options: RunOptions = {}) {
     onLoss: () => undefined,
   });
   const state = { hasEnded: false };
-  void injector.run(plan.faults).then(() => (state.hasEnded = true));
+  const pacing = { durationMs: plan.durationMs, hasServed: () => true, changeCount: () => Date.now() };
+  void (options.isPaced ? injector.runPaced(plan.faults, pacing) : injector.run(plan.faults)).then(
+    () => (state.hasEnded = true),
+  );
   while (!state.hasEnded) {
     await vi.advanceTimersByTimeAsync(tickMs);
     model.tick();
@@ -287,7 +297,35 @@ test('services without a lease get exactly the planned faults', async () => {
   expect(untested).toBeUndefined();
 });
 
+describe('a paced plan', () => {
+  const paced = { isPaced: true, faults: ['clients', 'kill', 'isolate', ...appFaults] } as const;
+
+  test.each([1, 2, 3])('outlasts a lock, kills often, and has one fault at a time: seed %i', async (seed) => {
+    const { records, outlasting, untested } = await run([lockHolder], { ...paced, seed });
+    expect([outlasting.length, untested]).toEqual([1, undefined]);
+    const done = records.filter((record) => record.done === 'done');
+    expect(done.filter(({ kind }) => kind === 'app-kill').length).toBeGreaterThanOrEqual(6);
+    expect(done.filter(({ fromNs }, index) => fromNs < (done[index - 1]?.toNs ?? 0))).toEqual([]);
+    expect(done[0]?.words).toContain('responses are blocked');
+    expect(done.at(-1)?.toNs).toBeLessThanOrEqual(60e9);
+  });
+
+  test.each([
+    [5_000, true],
+    [30_000, false],
+  ])('outlasts a key with a TTL of %i ms: %s', async (ttlMs, expected) => {
+    const { outlasting } = await run([{ id: 'app1', ttlMs, holdsTtlKeys: true }], paced);
+    expect(outlasting.length > 0).toBe(expected);
+  });
+});
+
 describe('a lease that was not outlasted', () => {
+  test("is not worth a warning if it implements a key's TTL", async () => {
+    const holder = { id: 'app1', ttlMs: 30_000 };
+    expect((await run([holder], { seconds: 5 })).untested?.reason).toBe('tooShort');
+    expect((await run([{ ...holder, holdsTtlKeys: true }], { seconds: 5 })).untested).toBeUndefined();
+  });
+
   test.each([1, 2, 3])('in a short run gets a duration that is enough with another seed: seed %i', async (seed) => {
     const short = await run([lockHolder], { seconds: 20 });
     expect(short.untested).toEqual({

@@ -9,7 +9,7 @@ import { ChaosOutput } from '../../src/cli/commands/chaos-output.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import { until } from '../waiting.js';
-import { busyEvidence, evidence, loadFromNs, operation, validOperations, staleOperations } from './evidence.js';
+import { busyEvidence, evidence, fault, loadFromNs, operation, validOperations, staleOperations } from './evidence.js';
 
 let root: string;
 
@@ -50,13 +50,38 @@ describe('the output directory of a run', () => {
     expect(() => new ChaosOutput(root, plan, () => undefined)).toThrow(/is not empty/);
   });
 
+  test('summarizes a pass in four lines, and adds only the checks that did not pass', () => {
+    const processes = [{ fromNs: 0, toNs: 9e9, outcome: 'stopped', description: '' }] as const;
+    const app = {
+      id: 'app1',
+      role: 'app',
+      commandLine: 'a',
+      processes,
+      lines: [],
+      omittedLineCount: 0,
+      connectionCount: 1,
+    } as const;
+    const seen = busyEvidence({ programs: [app], faults: [fault({ programs: ['app1'] })], programChangeCount: 1_200 });
+    const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
+    expect(directory.summaryLines(seen, evaluateRun(seen))).toEqual([
+      'Your test passed.',
+      'Your programs made 1,200 changes during 1 fault (1 kill).',
+      expect.stringMatching(/^report: .*report\.html$/),
+      `repeat: ${seen.repeatCommand}`,
+    ]);
+    const stale = evidence({ operations: staleOperations() });
+    const text = directory.summaryLines(stale, evaluateRun(stale)).join('\n');
+    expect(text).toContain('linearizable: violated: ');
+    expect(text).not.toContain('nodes stay up');
+  });
+
   test('formats all counts alike', () => {
     const many = Array.from({ length: 3_282 }, (_, i) =>
       operation('c1', { op: 'get', k: 'k' }, i, 1, { st: 'ok', v: null, ver: 0 }),
     );
     const seen = evidence({ operations: many });
     const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
-    const lines = directory.summaryLines(seen, evaluateRun(seen)).join('\n');
+    const lines = directory.summaryLines(seen, evaluateRun(seen), true).join('\n');
     expect(lines).toContain('3,282 operations through');
     expect(lines).toContain('acknowledged: 3,282 get; 0 conflicts, 0 of unknown outcome');
   });
@@ -64,7 +89,7 @@ describe('the output directory of a run', () => {
   test('reports coverage and names each leader change that no fault explains', () => {
     const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
     const linesOf = (seen: ReturnType<typeof evidence>): string =>
-      directory.summaryLines(seen, evaluateRun(seen)).join('\n');
+      directory.summaryLines(seen, evaluateRun(seen), true).join('\n');
     const lines = linesOf(busyEvidence());
     expect(lines).toMatch(
       /^Every guarantee held: .*\nCoverage is sufficient: 44 writes and 42 reads acknowledged, 1 leader/,

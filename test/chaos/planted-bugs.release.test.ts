@@ -1,5 +1,6 @@
 // The table of planted bugs in docs/guides/chaos.md: `kvorum chaos` with its default settings finds each bug of the
-// example with at least nine of ten seeds, and passes the correct program with all ten.
+// example with at least nine of ten seeds, and passes the correct program with all ten. It also finds one of
+// them on an overloaded machine.
 
 import { afterEach, expect, test } from 'vitest';
 import { cleanUpAll } from '../e2e/processes.js';
@@ -8,7 +9,6 @@ import { plantedBugs, runExample, type ExampleRun, type PlantedBug } from './pla
 afterEach(cleanUpAll);
 
 const seeds = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
-/** A run takes about 90 s, and needs almost one core. */
 const concurrentRuns = Number(process.env['KVORUM_CHAOS_RUNS'] ?? 2);
 const timeoutMs = seeds.length * 300_000;
 
@@ -16,9 +16,10 @@ const timeoutMs = seeds.length * 300_000;
 async function findUnexpectedSeeds(
   bug: PlantedBug | undefined,
   isExpected: (run: ExampleRun) => boolean,
+  { runSeeds = seeds, runsAtOnce = concurrentRuns } = {},
 ): Promise<number[]> {
   const unexpected: number[] = [];
-  const waiting = [...seeds];
+  const waiting = [...runSeeds];
   const runWaitingSeeds = async (): Promise<void> => {
     for (let seed = waiting.shift(); seed !== undefined; seed = waiting.shift()) {
       const run = await runExample(bug, ['--seed', String(seed)]);
@@ -27,13 +28,21 @@ async function findUnexpectedSeeds(
       console.log(`${bug?.name ?? 'the correct program'}, seed ${seed}: exit code ${run.code}, ${result}`);
     }
   };
-  await Promise.all(Array.from({ length: concurrentRuns }, runWaitingSeeds));
+  await Promise.all(Array.from({ length: runsAtOnce }, runWaitingSeeds));
   return unexpected;
 }
 
 test.for<PlantedBug>(Object.values(plantedBugs))('a default run finds $name', { timeout: timeoutMs }, async (bug) => {
   const missed = await findUnexpectedSeeds(bug, ({ code, findings }) => code === 16 && bug.symptom.test(findings));
   expect(missed.length, `missed with the seeds ${missed.join(', ')}`).toBeLessThanOrEqual(1);
+});
+
+// The figure is for two cores. On a larger machine, run this under `taskset -c 0,1`.
+test('six runs at once find the read-modify-write with ten of twelve seeds', { timeout: timeoutMs }, async () => {
+  const bug = plantedBugs.compare;
+  const isFound = ({ code, findings }: ExampleRun): boolean => code === 16 && bug.symptom.test(findings);
+  const missed = await findUnexpectedSeeds(bug, isFound, { runSeeds: [...seeds, 11, 12], runsAtOnce: 6 });
+  expect(missed.length, `missed with the seeds ${missed.join(', ')}`).toBeLessThanOrEqual(2);
 });
 
 test('a default run passes the correct program', { timeout: timeoutMs }, async () => {

@@ -54,6 +54,10 @@ test('a run that is too short for a lock passes, and names what it did not test'
   const apps = ['--app', `${kvorum} lock locks/a --ttl 30s -- sleep 600`, '--app', 'sleep 600'];
   const { code, verdict } = await runChaos(['--seconds', '20', '--faults', 'app-pause', ...apps]);
   expect(verdict.words).toContain('Not tested: app2 (never connected), the expiry of the lock "locks/a" (TTL 30.0 s).');
-  expect(verdict.warnings).toEqual([expect.stringMatching(/too short\. --seconds \d+ is enough/)]);
+  expect(verdict.warnings).toEqual([
+    'Not tested: app2 (never connected).',
+    expect.stringContaining('only read or take locks'),
+    expect.stringMatching(/too short\. --seconds \d+ is enough/),
+  ]);
   expect(code).toBe(0);
 });

@@ -4,13 +4,13 @@
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { AppFaults } from '../../src/chaos/faults/app-faults.js';
-import { appFaults, defaultFaults, makePlan, storageFaults } from '../../src/chaos/plan.js';
+import { appFaults, defaultFaults, faultNames, makePlan, storageFaults } from '../../src/chaos/plan.js';
 import { checkProgram } from '../../src/chaos/program-check.js';
 import type { ProgramProcess, ProgramRecord } from '../../src/chaos/programs.js';
 import { renderReport } from '../../src/chaos/report/report.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import { defaultFaultsFor, formatRepeatCommand } from '../../src/cli/commands/chaos-settings.js';
-import { verdictToExitCode } from '../../src/cli/commands/chaos.js';
+import { parseFaults, verdictToExitCode } from '../../src/cli/commands/chaos.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { busyEvidence, evidence, fault, loadFromNs, staleOperations } from './evidence.js';
 
@@ -71,12 +71,11 @@ describe('a program that was not exercised', () => {
     expect(verdictToExitCode(verdict, true, false)).toBe(16);
   });
 
-  test('is named in the first line if another one connected', () => {
+  test('earns a warning if another one connected, unless it is the load generator', () => {
     const verdict = evaluate([absent('command'), connected('app'), absent('check')]);
-    expect(verdict.summary).toMatch(
-      /^Your test passed\. Not tested: command \(never connected\), check \(never connected\)\. Built-in load: /,
-    );
+    expect(verdict.summary).toMatch(/^Your test passed\. Not tested: check \(never connected\)\. Built-in load: /);
     expect(verdictToExitCode(verdict, true, false)).toBe(0);
+    expect(verdict.warnings).toEqual(['Not tested: check (never connected).']);
     expect(verdict.programs.map(({ words }) => words)).toEqual([
       'never connected to KVORUM_ENDPOINTS; met 1 fault (1 kill)',
       '3 connections; met 2 faults (1 kill, 1 app-pause)',
@@ -91,15 +90,24 @@ describe('a program that was not exercised', () => {
     expect(evaluate([program('command', ['failed']), notRun]).summary).not.toContain('Not tested');
   });
 
-  test('earns a warning if it connected and changed no key, as after a failed TLS handshake', () => {
-    const empty = { changes: [], omittedCount: 0, gaps: [] };
-    const change = { atNs: loadFromNs, revision: 1, key: 'a', value: '', hasLease: false };
-    const warnings = (record: ProgramRecord, part = {}) =>
-      evaluate([record], { keyHistory: { ...empty, ...part } }).warnings;
-    expect(warnings(connected('app'))).toEqual([expect.stringContaining('connected, but changed no key')]);
-    expect(warnings(connected('app'), { changes: [change] })).toEqual([]);
-    expect(warnings(connected('app'), { gaps: ['The history ends early.'] })).toEqual([]);
-    expect(warnings(connected('check'))).toEqual([]);
+  test('is reported in the first line if it connected and changed no key, with the same exit code', () => {
+    const idle = evaluate([connected('app')], { programChangeCount: 0 });
+    expect(idle.headline).toBe('Your test passed. Your programs changed no key during the faults.');
+    expect(idle.warnings).toEqual([expect.stringContaining('they got no work')]);
+    expect(verdictToExitCode(idle, true, false)).toBe(0);
+    for (const programChangeCount of [1, undefined])
+      expect(evaluate([connected('app')], { programChangeCount })).toMatchObject({
+        headline: 'Your test passed.',
+        warnings: [],
+      });
+    expect(evaluate([connected('check')], { programChangeCount: 0 }).warnings).toEqual([]);
+  });
+
+  test('a service that exits is said to have done so without a quorum only if there was none', () => {
+    const outage = { leadershipPeriods: evidence().leadershipPeriods.slice(0, 1) };
+    const exited = [program('app', ['failed'])];
+    expect(evaluate(exited, outage).warnings[0]).toMatch(/^app exited while the cluster had no quorum/);
+    expect(evaluate(exited).warnings).toEqual([]);
   });
 
   test('is named if it connected and met no fault while it ran', () => {
@@ -112,7 +120,7 @@ describe('a program that was not exercised', () => {
     expect(verdictToExitCode(evaluate([absent('app')], { isInterrupted: true }), true, false)).toBe(130);
   });
 
-  test('a lease that no fault outlasted is in the first line, with a warning that names a duration', () => {
+  test('a lease that no fault outlasted is in the summary, with a warning that names a duration', () => {
     const untestedLease = { reason: 'tooShort', description: 'the lock "a" (TTL 15.0 s)', secondsNeeded: 50 };
     const { summary, warnings, result } = evaluate([connected('app')], { untestedLease });
     expect(result).toBe('holds');
@@ -194,6 +202,32 @@ test('the repeat command has everything that determines the plan, quoted for a s
   expect(formatRepeatCommand({ ...settings, faults: ['app-kill', 'kill'], tls: true, programs })).toBe(
     `${start} --faults app-kill,kill --tls --app 'a $B' --check c --command-timeout 5000ms -- echo 'it'\\''s' ''`,
   );
+});
+
+test('the repeat command of a run with programs names its faults unless it had the default plan', () => {
+  const programs = { command: ['true'], appCommands: [], checkCommand: undefined, timeoutMs: 5_000 };
+  const settings = { seed: 7, seconds: 20, nodes: 3, clients: 3, keys: 1, faults: defaultFaults, programs };
+  expect(formatRepeatCommand(settings)).toContain('--faults');
+  expect(formatRepeatCommand({ ...settings, isPaced: true })).not.toContain('--faults');
+});
+
+test('--faults takes groups beside single faults', () => {
+  expect(parseFaults('kill,partition')).toEqual(['kill', 'one-way', 'isolate', 'split', 'ring', 'flapping']);
+  const others = ['members', 'certificates', 'rot', 'loss', 'rescue'];
+  expect([...parseFaults('network,process,disk,app'), ...others].sort()).toEqual([...faultNames].sort());
+  expect(() => parseFaults('constructor')).toThrow(/is not one of .*partition/);
+});
+
+test("the report has a short headline, and the programs' keys before the built-in load", () => {
+  const keyHistory = { changes: [], omittedCount: 0, gaps: [] };
+  const seen = busyEvidence({ programs: [program('app', ['stopped'])], keyHistory });
+  const html = renderReport(seen, evaluateRun(seen));
+  expect(html).toContain('<h1>Your test passed.</h1>');
+  expect(html.match(/(?<=<h2>)(Your keys|Timeline|Built-in load)/g)).toEqual([
+    'Your keys',
+    'Timeline',
+    'Built-in load',
+  ]);
 });
 
 test('a node advertises only proxies, also for a replacement member', () => {

@@ -12,11 +12,12 @@ afterEach(cleanUpAll);
 
 test('the default faults find a watch that resumes without its revision, and the report shows the keys', async () => {
   const ports = await freePorts(3);
-  // This seed stops the service twice, and no node.
-  const flags = ['--seed', '10361', '--seconds', '12', '--clients', '1', '--port', String(ports[0])];
+  // The second fault kills the service. The run is too short to outlast its lock, which would postpone the kill.
+  const flags = ['--seed', '1', '--seconds', '20', '--verbose', '--port', String(ports[0])];
   const { code, stdout, directory, verdict, findings } = await runExample(plantedBugs.watch, flags);
   expect(findings, stdout).toMatch(plantedBugs.watch.symptom);
   expect(code).toBe(16);
+  expect(verdict.programChanges).toBeGreaterThan(0);
   expect(verdict.programs.filter(({ connections }) => connections > 0)).toHaveLength(3);
   expect(stdout).toMatch(/^ {2}app1: .*\n {4}\d+ connections?; met \d+ faults? \(.*app-(kill|restart)/m);
   expect(stdout).toMatch(/^ {4}\| \d+ orders were never shipped$/m);

@@ -38,6 +38,11 @@ export class AppFaults {
     return this.faultedAppIds.size > 0;
   }
 
+  /** Whether a service that had connected before its restart has not connected since. */
+  get isAnyStarting(): boolean {
+    return [...this.startupById].some(([id, { dialCount }]) => dialCount > 0 && !this.hasDialed(id));
+  }
+
   /** Resolves with the service and a description when the fault has ended, or with `undefined` if no service is available. */
   async inject(
     kind: keyof typeof signalByFault,

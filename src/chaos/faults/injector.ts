@@ -15,6 +15,7 @@ import { planNetworkFault, type NetworkFault } from './network-faults.js';
 import { endStorageFaults, injectStorageFault } from './storage-faults.js';
 import type { AppControl } from '../programs.js';
 import type { ProgramLeases } from '../program-leases.js';
+import { FaultPacer, type Pacing } from './pacer.js';
 import { AppFaults } from './app-faults.js';
 import { LeaseFaults, type UntestedLease } from './lease-faults.js';
 import {
@@ -133,6 +134,7 @@ export class FaultInjector {
     return new LeaseFaults({
       planned: leases.plan.leaseFaults,
       durationMs: leases.plan.durationMs,
+      isPaced: leases.plan.isPaced === true,
       leases: leases.tracker,
       apps,
       links,
@@ -144,6 +146,11 @@ export class FaultInjector {
         onRecord({ id: ++lastId, kind, words, done: 'done', fromNs, toNs: clock.nowNs(), ...targets });
       },
     });
+  }
+
+  /** Whether a service that a fault has restarted has yet to connect. */
+  get isAppStarting(): boolean {
+    return this.appFaults?.isAnyStarting === true;
   }
 
   /** A lease of the programs that no fault outlasted. Complete after `run`. */
@@ -171,6 +178,33 @@ export class FaultInjector {
     }
     await Promise.all([leaseFaultsEnded, this.postponedFaultsEnded]);
     await Promise.all(running);
+  }
+
+  /** Like `run`, but with one fault at a time, each after the programs have recovered, until the time is up. */
+  async runPaced(faults: readonly PlannedFault[], pacing: Pacing): Promise<void> {
+    const { clock, nodeIds, isHealthy } = this.options;
+    const pacer = new FaultPacer({
+      ...pacing,
+      clock,
+      signal: this.stopController.signal,
+      areNodesHealthy: (afterNs) => nodeIds.every((node) => isHealthy(node, afterNs)),
+      isAppStarting: () => this.isAppStarting,
+    });
+    const leaseFaultsEnded = this.leaseFaults?.run(clock.nowNs());
+    const isLeaseFaultActive = (): boolean => this.leaseFaults?.isActive === true;
+    let previousEndMs = 0;
+    for (const fault of faults) {
+      do {
+        while (isLeaseFaultActive()) await abortableSleep(postponedPollMs);
+        await pacer.waitForProgress(fault.atMs - previousEndMs, !appFaults.includes(fault.kind));
+      } while (isLeaseFaultActive());
+      if (pacer.remainingMs === 0) break;
+      previousEndMs = fault.atMs + fault.durationMs;
+      if (this.leaseFaults?.displaces(fault.kind) === true) this.recordDisplaced(fault);
+      else this.begin({ ...fault, durationMs: Math.min(fault.durationMs, pacer.remainingMs) });
+      await this.running.at(-1);
+    }
+    await leaseFaultsEnded;
   }
 
   private begin(fault: PlannedFault): void {
@@ -272,12 +306,13 @@ export class FaultInjector {
   }
 
   private async applyFault(
-    { id, kind, durationMs }: PlannedFault,
+    fault: PlannedFault,
     nodes: readonly string[],
     prng: Prng,
   ): Promise<FaultEffect | undefined> {
-    const wait = (): Promise<void> => abortableSleep(durationMs, this.stopController.signal);
+    const { id, kind, durationMs } = fault;
     const { signal } = this.stopController;
+    const wait = (): Promise<void> => abortableSleep(durationMs, signal);
     const names = nodes.join(', ');
     switch (kind) {
       case 'kill':
@@ -322,11 +357,8 @@ export class FaultInjector {
       case 'app-restart':
       case 'app-pause':
         return this.appFaults?.inject(kind, prng, wait);
-      case 'reset': {
-        const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
-        const count = this.options.links.resetConnections(isTheirs);
-        return { words: `${count} connections of ${names} reset`, pairs: this.affectedPairs(isTheirs) };
-      }
+      case 'reset':
+        return this.resetConnections(nodes);
       case 'one-way':
       case 'isolate':
       case 'split':
@@ -336,10 +368,16 @@ export class FaultInjector {
       case 'lossy':
       case 'drop':
       case 'clients':
-        return this.injectNetworkFault(kind, nodes, prng, durationMs);
+        return this.injectNetworkFault(kind, nodes, prng, fault);
       default:
         return assertNever(kind);
     }
+  }
+
+  private resetConnections(nodes: readonly string[]): FaultEffect {
+    const isTheirs = (from: string, to: string): boolean => nodes.includes(from) || nodes.includes(to);
+    const count = this.options.links.resetConnections(isTheirs);
+    return { words: `${count} connections of ${nodes.join(', ')} reset`, pairs: this.affectedPairs(isTheirs) };
   }
 
   /** Replaces members with new, empty nodes. */
@@ -434,10 +472,10 @@ export class FaultInjector {
     kind: NetworkFault,
     targetNodes: readonly string[],
     prng: Prng,
-    durationMs: number,
+    { durationMs, blocksResponses }: PlannedFault,
   ): Promise<FaultEffect> {
     const { nodeIds: nodes, clientIds: clients, links, clock } = this.options;
-    const { rule, description } = planNetworkFault(kind, { nodes, clients, targetNodes, prng });
+    const { rule, description } = planNetworkFault(kind, { nodes, clients, targetNodes, prng, blocksResponses });
     const pairs = this.affectedPairs((from, to) => rule.trafficShape?.(from, to) !== undefined);
     const { signal } = this.stopController;
     if (kind !== 'flapping') {

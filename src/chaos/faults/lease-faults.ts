@@ -14,6 +14,8 @@ import type { AppControl } from '../programs.js';
 
 /** The longest TTL that the fault outlasts. */
 export const outlastedTtlMsMax = 120_000;
+/** In a paced plan, the longest TTL of a key that it outlasts. A short one may be a reservation, which is worth the time. */
+const pacedKeyTtlMsMax = 10_000;
 /** How long the fault goes on after the expiry, so that another program can take over. */
 const takeoverMs = 5_000;
 /** The time without faults after the service has resumed, so that its late writes arrive. */
@@ -74,6 +76,7 @@ export interface LeaseFaultOptions {
   /** `undefined` if the run's faults do not include this one. */
   readonly planned: readonly PlannedLeaseFault[] | undefined;
   readonly durationMs: number;
+  readonly isPaced: boolean;
   readonly apps: AppControl;
   readonly leases: ProgramLeases;
   readonly links: Pick<ProxiedLinks, 'addRule' | 'removeRule'>;
@@ -144,6 +147,8 @@ export class LeaseFaults {
     const { seenAtNs } = this.wanted;
     const survivor = this.findLongestSurvivor();
     const holding = survivor ?? this.wanted.holding;
+    // A key with a TTL is meant to expire, and has no holder that could be surprised by it.
+    if (holding.lease.holdsTtlKeys) return undefined;
     const { appIds } = this.options.apps;
     const ttlMs = holding.lease.ttlMs ?? 0;
     const faultMs = searchMsMax / 2 + ((appIds.length - 1) * ttlMs) / 3 + ttlMs + takeoverMs + aftermathMs;
@@ -216,7 +221,12 @@ export class LeaseFaults {
     }
   }
 
+  private isLongLivedKey({ lease }: Holding): boolean {
+    return this.options.isPaced && lease.holdsTtlKeys && (lease.ttlMs ?? 0) > pacedKeyTtlMsMax;
+  }
+
   private noteHolding(holding: Holding): void {
+    if (this.isLongLivedKey(holding)) return;
     const { ttlMs, isRenewed } = holding.lease;
     // A key that merely expires after a long time, as in a cache, has no holder.
     if (!holding.isLock && !isRenewed && (ttlMs ?? Infinity) > outlastedTtlMsMax) return;
@@ -302,7 +312,7 @@ export class LeaseFaults {
             this.nowNs() - overdueShare * (lease.ttlMs ?? Infinity) * 1e6,
           ) && this.fits(lease.ttlMs ?? 0, this.nowNs());
       const [best] = leases.holdings
-        .filter((holding) => isOpen(holding) && isUsable(holding))
+        .filter((holding) => isOpen(holding) && isUsable(holding) && !this.isLongLivedKey(holding))
         .sort((a, b) => isNew(b) - isNew(a) || rank(b) - rank(a) || (b.sinceNs ?? 0) - (a.sinceNs ?? 0));
       if (best !== undefined) {
         this.noteHolding(best);

@@ -19,6 +19,8 @@ export interface NetworkFaultContext {
   /** The target nodes. Never empty. */
   readonly targetNodes: readonly string[];
   readonly prng: Prng;
+  /** As in `PlannedFault`. */
+  readonly blocksResponses?: true | undefined;
 }
 
 /** A link rule and its description. */
@@ -137,10 +139,10 @@ function impairNetwork(
   };
 }
 
-function partitionClients({ clients, targetNodes, prng }: NetworkFaultContext): NetworkFaultEffect {
+function partitionClients({ clients, targetNodes, prng, blocksResponses }: NetworkFaultContext): NetworkFaultEffect {
   const names = targetNodes.join(', ');
   const between = (client: string, node: string): boolean => clients.includes(client) && targetNodes.includes(node);
-  switch (prng.integer(0, 2)) {
+  switch (blocksResponses === true ? 1 : prng.integer(0, 2)) {
     case 0:
       return {
         rule: {

@@ -9,6 +9,7 @@ import { formatCount, formatDuration, formatNumber, formatElapsedTime } from '..
 import { escapeHtml, toScriptSafeJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
 import { faultSpecByName } from '../plan.js';
+import { describeExercise } from '../program-check.js';
 import { renderCharts } from './charts.js';
 import { describeSampling, buildTimelineData } from './data.js';
 import { renderKeyHistory } from './keys.js';
@@ -45,9 +46,10 @@ export function renderReport(
 <body><main>
 ${renderHeader(evidence, verdict, stats, openDataCommand)}
 ${renderCounterexamples(verdict.checks, evidence.loadFromNs)}${scenarioHtml}
-${renderTimeline(data, verdict)}
 ${renderKeyHistory(evidence)}
 ${renderProgramLog(evidence)}
+${renderTimeline(data, verdict)}
+${verdict.programs.length === 0 ? '' : renderBuiltInLoad(evidence, stats, verdict.coverage)}
 <section aria-label="Charts"><h2>Load</h2>${renderCharts(evidence)}</section>
 ${renderCoverage(verdict.coverage, stats, evidence.loadFromNs)}
 <section aria-label="Checks"><h2>What was checked</h2><ul class="checks">
@@ -88,27 +90,35 @@ function renderHeader(
   const { sign, label: description } = hasLowCoverage
     ? { sign: '–', label: 'passed with low coverage' }
     : resultSymbols[verdict.result];
-  const runSummary = `<p>${escapeHtml(summarizeRun(evidence, stats))}</p>`;
+  const hasPrograms = verdict.programs.length > 0;
   return `<header>
 <p class="brand">kvorum chaos · ${formatCount(plan.nodes, 'node')} · seed ${plan.seed}</p>
 <div class="verdict ${hasLowCoverage ? 'undecided' : verdict.result}">
 <p class="sign">${sign} ${escapeHtml(description)}</p>
-<h1>${escapeHtml(verdict.summary)}</h1>
-${verdict.programs.length === 0 ? runSummary : ''}
+<h1>${escapeHtml(verdict.headline)}</h1>
+<p>${escapeHtml(hasPrograms ? describeExercise(evidence) : summarizeRun(evidence, stats))}</p>
 </div>
 ${verdict.warnings.map((warning) => `<div class="verdict undecided"><p>${escapeHtml(warning)}</p></div>`).join('')}
 ${renderProgramChecks(verdict)}${renderOpenDataCommand(openDataCommand)}
-${verdict.programs.length === 0 ? '' : `<h2>Built-in load</h2>${runSummary}`}
-<div class="verdict ${coverage.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(coverage.words)}</p></div>
-<dl class="facts">${summaryRows(evidence, stats, coverage).map(renderSummaryRow).join('')}</dl>
+${hasPrograms ? '' : renderLoadFacts(evidence, stats, coverage)}
 </header>`;
+}
+
+function renderBuiltInLoad(evidence: ChaosEvidence, stats: ChaosStats, coverage: Coverage): string {
+  return `<section aria-label="Built-in load"><h2>Built-in load</h2><p>${escapeHtml(summarizeRun(evidence, stats))}</p>
+${renderLoadFacts(evidence, stats, coverage)}</section>`;
+}
+
+function renderLoadFacts(evidence: ChaosEvidence, stats: ChaosStats, coverage: Coverage): string {
+  return `<div class="verdict ${coverage.isEnough ? 'holds' : 'undecided'}"><p>${escapeHtml(coverage.words)}</p></div>
+<dl class="facts">${summaryRows(evidence, stats, coverage).map(renderSummaryRow).join('')}</dl>`;
 }
 
 function renderProgramChecks({ checks, programs }: Verdict): string {
   const items = programs.flatMap(({ id, role, connections, words, lastLines }) => {
     const check = checks.find(({ about, name }) => about === 'programs' && name === id);
     if (check === undefined) return [];
-    const result = check.result === 'holds' && role !== 'check' && connections === 0 ? 'skipped' : check.result;
+    const result = check.result === 'holds' && role === 'app' && connections === 0 ? 'skipped' : check.result;
     const output = lastLines.length === 0 ? '' : `<pre><code>${escapeHtml(lastLines.join('\n'))}</code></pre>`;
     return `<li class="${result}"><b><span>${resultSymbols[result].sign}</span>${escapeHtml(id)}</b>
 <div><p>${escapeHtml(check.words)}</p><p class="exposure">${escapeHtml(words)}</p>${output}</div></li>`;
@@ -262,8 +272,8 @@ function renderFault({ kind, words: description, fromNs, toNs, done }: FaultReco
 function renderFooter({ plan, repeatCommand }: ChaosEvidence): string {
   const kinds = [...new Set(plan.faults.map(({ kind }) => kind))];
   return `<footer><h2>Repeat this run</h2>
-<p>The same seed plans the same ${formatCount(plan.faults.length, 'fault')} of ${formatCount(kinds.length, 'kind')} at
-the same times. The processes are real, so the results differ from run to run.</p>
+<p>The same seed plans the same ${formatCount(plan.faults.length, 'fault')} of ${formatCount(kinds.length, 'kind')}
+${plan.isPaced === true ? 'in the same order, and the run injects as many as it has time for' : 'at the same times'}. The processes are real, so the results differ from run to run.</p>
 <pre><code>${escapeHtml(repeatCommand)}</code></pre>
 <p>Other files in this directory: history.jsonl (one operation per line, for other checkers), faults.jsonl (the injected faults), plan.json (the planned faults), verdict.json (this verdict as JSON) and logs (the output of each process).</p></footer>`;
 }

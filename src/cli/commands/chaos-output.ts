@@ -13,7 +13,7 @@ import { renderReport } from '../../chaos/report/report.js';
 import type { ChaosEvidence } from '../../chaos/run.js';
 import type { Check, Verdict } from '../../chaos/verdict.js';
 import type { Coverage } from '../../chaos/coverage.js';
-import type { ProgramExposure } from '../../chaos/program-check.js';
+import { describeExercise, type ProgramExposure } from '../../chaos/program-check.js';
 import {
   formatCommand,
   formatCount,
@@ -43,6 +43,8 @@ export interface ChaosVerdictFile {
   readonly checks: readonly Check[];
   /** The connections and faults of each of the user's programs. */
   readonly programs: readonly ProgramExposure[];
+  /** How many changes the programs made during the faults. Absent without programs, or if it is unknown. */
+  readonly programChanges?: number | undefined;
   readonly warnings: readonly string[];
   /** The command that opens the nodes' data. Absent if the data was not kept. */
   readonly openDataCommand?: string;
@@ -140,6 +142,7 @@ export class ChaosOutput {
       repeatCommand: evidence.repeatCommand,
       checks: verdict.checks,
       programs: verdict.programs,
+      programChanges: evidence.programChangeCount,
       warnings: verdict.warnings,
       ...(openDataCommand === undefined ? {} : { openDataCommand }),
       tested: verdict.coverage,
@@ -160,29 +163,26 @@ export class ChaosOutput {
   }
 
   /** The text summary for stdout. */
-  summaryLines(evidence: ChaosEvidence, verdict: Verdict): string[] {
-    const { coverage, checks, result, summary: message } = verdict;
+  summaryLines(evidence: ChaosEvidence, verdict: Verdict, isVerbose = false): string[] {
+    const { coverage, result, summary, headline } = verdict;
     const isInconclusive = result === 'holds' && !coverage.isEnough;
-    const details = [
-      ...checks.filter(({ about }) => about !== 'programs').map(formatCheck),
-      ...coverageLines(evidence, coverage),
-    ];
-    const coverageLine = escapeControls(`${verdict.programs.length === 0 ? '' : 'Built-in load: '}${coverage.words}`);
     const dataPath = displayPath(this.nodeDataDirectory);
     return [
-      colorize(isInconclusive ? 'yellow' : colorByResult[result], escapeControls(message)),
+      colorize(isInconclusive ? 'yellow' : colorByResult[result], escapeControls(isVerbose ? summary : headline)),
+      ...(verdict.programs.length === 0 ? [] : [describeExercise(evidence)]),
       ...verdict.warnings.map((warning) => colorize('yellow', escapeControls(`Warning: ${warning}`))),
-      ...programLines(verdict).map((line) => `  ${escapeControls(line)}`),
-      coverage.isEnough ? coverageLine : colorize('yellow', coverageLine),
-      ...details.map((line) => `  ${escapeControls(line)}`),
-      `repeat: ${escapeControls(evidence.repeatCommand)}`,
+      ...(isVerbose ? detailLines(evidence, verdict) : findingLines(verdict)),
       `report: ${join(displayPath(this.directory), 'report.html')}`,
-      `history: ${join(displayPath(this.directory), 'history.jsonl')}, one operation per line`,
+      `repeat: ${escapeControls(evidence.repeatCommand)}`,
+      ...(isVerbose ? [`history: ${join(displayPath(this.directory), 'history.jsonl')}, one operation per line`] : []),
       ...(this.incompleteReason === undefined
         ? []
         : [colorize('red', `the files in ${displayPath(this.directory)} are not complete: ${this.incompleteReason}`)]),
       ...(existsSync(this.nodeDataDirectory)
-        ? [`data of the nodes: ${dataPath}`, `open the data: ${escapeControls(formatOpenDataCommand(dataPath))}`]
+        ? [
+            ...(isVerbose ? [`data of the nodes: ${dataPath}`] : []),
+            `open the data: ${escapeControls(formatOpenDataCommand(dataPath))}`,
+          ]
         : []),
     ];
   }
@@ -195,6 +195,38 @@ function formatOpenDataCommand(directory: string): string {
 function formatCheck({ name, about, result, words }: Check): string {
   const label = about === 'programs' && result === 'violated' ? 'failed' : result;
   return `${name}: ${label === 'holds' ? '' : `${label}: `}${words}`;
+}
+
+function indent(line: string): string {
+  return `  ${escapeControls(line)}`;
+}
+
+function formatCoverage({ coverage, programs }: Verdict): string {
+  const line = escapeControls(`${programs.length === 0 ? '' : 'Built-in load: '}${coverage.words}`);
+  return coverage.isEnough ? line : colorize('yellow', line);
+}
+
+/** The checks that did not pass. Beside programs, the coverage is shown only if it puts a pass in doubt. */
+function findingLines(verdict: Verdict): string[] {
+  const { checks, programs, coverage } = verdict;
+  const findings = checks
+    .filter(({ result }) => result === 'violated' || result === 'undecided')
+    .flatMap((check) => {
+      const lastLines = programs.find(({ id }) => id === check.name)?.lastLines ?? [];
+      return [formatCheck(check), ...lastLines.map((line) => `  | ${line}`)];
+    });
+  const showsCoverage = programs.length === 0 || (verdict.result === 'holds' && !coverage.isEnough);
+  return [...findings.map(indent), ...(showsCoverage ? [formatCoverage(verdict)] : [])];
+}
+
+/** Every program and check, and the statistics of the built-in load. */
+function detailLines(evidence: ChaosEvidence, verdict: Verdict): string[] {
+  const ofCluster = verdict.checks.filter(({ about }) => about !== 'programs').map(formatCheck);
+  return [
+    ...programLines(verdict).map(indent),
+    formatCoverage(verdict),
+    ...[...ofCluster, ...coverageLines(evidence, verdict.coverage)].map(indent),
+  ];
 }
 
 /** The result, connections and faults of each program, and the last output of one that failed. */

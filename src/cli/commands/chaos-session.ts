@@ -7,6 +7,7 @@ import { formatCount } from '../../chaos/format.js';
 import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
 import type { ObservedNode } from '../../chaos/observer.js';
 import { makePlan } from '../../chaos/plan.js';
+import { makeProgramPlan } from '../../chaos/program-plan.js';
 import { checkProgramId, programIdsWithOwnLinks, type ProgramSettings } from '../../chaos/programs.js';
 import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
 import { MirrorRunner } from '../../chaos/runner/mirroring.js';
@@ -46,7 +47,8 @@ const certificateTools: CertificateTools = {
 export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
   const { endpoints, seed, seconds, faults, scenario } = settings;
   const nodes = endpoints === undefined ? await allocateLocalNodes(settings) : await fetchMembers(settings, signal);
-  const plan = scenario?.plan ?? makePlan({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
+  const planFaults = settings.isPaced === true ? makeProgramPlan : makePlan;
+  const plan = scenario?.plan ?? planFaults({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
   const output = new ChaosOutput(settings.out, plan, () => session.onOutputFailure());
   const session = new ChaosSession(settings, output, nodes);
   const evidence = await session.run(signal);
@@ -54,7 +56,8 @@ export async function runChaosSession(settings: ChaosSettings, signal?: AbortSig
   const added = await scenario?.evaluate(evidence);
   const verdict = evaluateRun(evidence, added?.checks);
   const verdictFile = await output.finish(evidence, verdict, added?.html);
-  return { evidence, verdict, verdictFile, summaryLines: output.summaryLines(evidence, verdict) };
+  const summaryLines = output.summaryLines(evidence, verdict, settings.verbose ?? scenario !== undefined);
+  return { evidence, verdict, verdictFile, summaryLines };
 }
 
 async function allocateLocalNodes({ nodes: count, port: first }: ChaosSettings): Promise<ObservedNode[]> {
@@ -108,8 +111,9 @@ class ChaosSession {
     const { output } = this;
     const run = new ChaosRun(await this.prepare());
     this.chaosRun = run;
-    const { seed, faults } = output.plan;
-    printMessage(`seed ${seed}, ${formatCount(faults.length, 'fault')} planned, output in ${output.directory}`);
+    const { seed, faults, isPaced } = output.plan;
+    const planned = `${isPaced === true ? 'up to ' : ''}${formatCount(faults.length, 'fault')} planned`;
+    printMessage(`seed ${seed}, ${planned}, output in ${output.directory}`);
     if (output.incompleteMessage !== undefined) run.interrupt();
     const interrupt = (): void => {
       this.isInterrupted = true;
@@ -141,7 +145,8 @@ class ChaosSession {
     const { programs, clients, keys, scenario } = settings;
     const { plan } = output;
     const isOwn = settings.endpoints === undefined;
-    const loadProcessIds = Array.from({ length: Math.min(loadProcessCount, clients) }, (_, index) => `c${index + 1}`);
+    const processCount = plan.isPaced === true ? 1 : Math.min(loadProcessCount, clients);
+    const loadProcessIds = Array.from({ length: processCount }, (_, index) => `c${index + 1}`);
     const programIds = programs === undefined ? [] : programIdsWithOwnLinks(programs);
     const dialers = [
       ...(isOwn ? [...nodes.map(({ id }) => id), wildcardDialerId] : []),

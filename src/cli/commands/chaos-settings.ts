@@ -25,6 +25,9 @@ export interface ChaosSettings {
   readonly seed: number;
   readonly seconds: number;
   readonly faults: readonly FaultName[];
+  /** Use the default plan for programs, which has only some of `faults`. It stands for the absence of `--faults`. */
+  readonly isPaced?: boolean | undefined;
+  readonly verbose?: boolean | undefined;
   /** Ignored with `endpoints`. */
   readonly nodes: number;
   /** The port of the first node. By default the nodes get free ports. */
@@ -67,13 +70,16 @@ export function formatRepeatCommand(settings: ChaosSettings): string {
   const { command = [], appCommands = [], checkCommand, timeoutMs = defaultCommandTimeoutMs } = programs ?? {};
   const { roundTripMs = 0 } = settings;
   const defaults = endpoints === undefined ? defaultFaultsFor(tls, programs) : clientSideFaults;
+  // With a command or services, `--faults` selects another plan even if it lists the defaults.
+  const isDefaultPlan =
+    command.length + appCommands.length > 0 ? settings.isPaced === true : faults.join() === defaults.join();
   return formatCommand([
     ...['kvorum', 'chaos', '--seed', String(seed)],
     ...(endpoints === undefined ? ['--nodes', String(nodes)] : ['--endpoints', endpoints.join()]),
     ...(settings.port === undefined ? [] : ['--port', String(settings.port)]),
     ...(roundTripMs === 0 ? [] : ['--round-trip', `${roundTripMs}ms`]),
     ...['--seconds', String(seconds), '--clients', String(clients), '--keys', String(keys)],
-    ...(faults.join() === defaults.join() ? [] : ['--faults', faults.join() || 'none']),
+    ...(isDefaultPlan ? [] : ['--faults', faults.join() || 'none']),
     ...(tls ? ['--tls'] : []),
     ...(mirror === true ? ['--mirror'] : []),
     ...appCommands.flatMap((app) => ['--app', app]),

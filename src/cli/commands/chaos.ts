@@ -12,6 +12,7 @@ import {
   clientSideFaults,
   faultSpecByName,
   faultNames,
+  faultsByGroupName,
   type FaultName,
 } from '../../chaos/plan.js';
 import { outlastedTtlMsMax } from '../../chaos/faults/lease-faults.js';
@@ -43,13 +44,14 @@ interface ChaosFlags extends CredentialFlags {
   readonly seconds?: number;
   readonly seed?: number;
   readonly faults?: FaultName[];
-  readonly clients: number;
+  readonly clients: number | undefined;
   readonly keys: number;
   readonly out?: string;
   readonly floors?: boolean;
   readonly endpoints?: string[];
   readonly tls?: boolean;
   readonly mirror?: boolean;
+  readonly verbose?: boolean;
   readonly json?: boolean;
   readonly app?: string[];
   readonly check?: string;
@@ -57,6 +59,8 @@ interface ChaosFlags extends CredentialFlags {
 }
 
 const defaultSeconds = 60;
+const defaultClients = 12;
+const defaultPacedClients = 3;
 /** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
 const minutesMax = 180;
 const durationLimitReason = 'all operations are kept in memory and checked at once';
@@ -64,6 +68,7 @@ const appsMax = 32;
 
 const portHelp =
   'port of the first node; the others use the following ports, and the proxies free ones (default: free ports)';
+const clientsHelp = `number of built-in clients, each with one operation in flight; the default plan for your programs has ${defaultPacedClients} unless this is given`;
 const minCoverageHelp =
   'also fail if coverage is too low (few operations or faults), for example on an overloaded machine';
 
@@ -102,10 +107,10 @@ export function addChaosCommand(program: Command): void {
     .addOption(
       new Option(
         '--faults <list>',
-        `faults to inject: ${faultNames.join(', ')}, or none (default: all but loss, rescue and rot; hung-* and slow-disk only without your own programs, certificates only with --tls, app-* only with --app)`,
-      ).argParser((text) => (text === 'none' ? [] : choiceListParser(faultNames)(text))),
+        `faults to inject: the groups ${[...faultsByGroupName.keys()].join(', ')}; the single faults ${faultNames.join(', ')}; or none (default: with a command or --app, a plan that is about them; otherwise all but loss, rescue, rot and app-*, and certificates only with --tls)`,
+      ).argParser(parseFaults),
     )
-    .addOption(count('--clients <count>', 'number of clients, each with one operation in flight', 1, 1_000).default(12))
+    .addOption(count('--clients <count>', clientsHelp, 1, 1_000).default(defaultClients))
     .addOption(count('--keys <count>', 'number of keys in use at a time', 1, 1_000).default(6))
     .addOption(new Option('--out <directory>', 'new or empty directory for the report, history, faults and logs'))
     .option('--tls', 'use mutual TLS in the cluster that chaos starts')
@@ -117,10 +122,13 @@ export function addChaosCommand(program: Command): void {
     )
     .option('--mirror', 'also mirror the cluster to a second one, as kvorum mirror does, and switch over at the end')
     .addOption(aliasedOption('--floors', '--min-coverage', minCoverageHelp))
+    .option('--verbose', 'also print every check, the faults that met each program, and the statistics')
     .option('--json', 'print the verdict and statistics as one JSON document')
     .addHelpText('after', helpText)
     .action(async (command: string[], flags: ChaosFlags) => {
-      const code = await runChaos(command, flags);
+      // The default depends on the plan.
+      const clients = chaos.getOptionValueSource('clients') === 'default' ? undefined : flags.clients;
+      const code = await runChaos(command, { ...flags, clients });
       // Exit explicitly: sockets that faults have reset could keep the process alive.
       process.stdout.write('', () => process.exit(code));
     });
@@ -139,6 +147,13 @@ function addProgramOptions(chaos: Command): Command {
     )
     .option('--check <command>', 'shell command that checks the result after everything has healed', parseCheck)
     .addOption(durationOption('--command-timeout <time>', timeoutHelp).default(defaultCommandTimeoutMs, '30s'));
+}
+
+/** Parses `--faults`, and replaces each group by its faults. */
+export function parseFaults(text: string): FaultName[] {
+  if (text === 'none') return [];
+  const names = choiceListParser([...faultNames, ...faultsByGroupName.keys()])(text);
+  return names.flatMap((name) => faultsByGroupName.get(name) ?? (name as FaultName));
 }
 
 function parseApp(text: string, earlier: readonly string[] = []): string[] {
@@ -171,6 +186,9 @@ Your programs get KVORUM_ENDPOINTS, whose addresses serve the native, HTTP and e
 
 Faults:
 ${faultNames.map((name) => `  ${name.padEnd(12)} ${faultSpecByName[name].description}`).join('\n')}
+
+Groups of faults:
+${[...faultsByGroupName].map(([name, faults]) => `  ${name.padEnd(12)} ${faults.join(', ')}`).join('\n')}
 
 Exit codes: 0 every guarantee held, 2 usage,
   1 the command itself failed, a check was undecided, or --floors found too little coverage,
@@ -232,16 +250,19 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     ? { command, appCommands, checkCommand: check, timeoutMs: flags.commandTimeout }
     : undefined;
   if (programs !== undefined) checkProgramsExist(programs);
+  const isPaced = flags.faults === undefined && command.length + appCommands.length > 0;
   return {
     seed: flags.seed ?? randomInt(2 ** 32 - 1),
     seconds: flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60,
     faults: dropUnsupportedFaults(chooseFaults(flags, programs)),
+    isPaced,
+    verbose: flags.verbose,
     nodes: flags.nodes ?? 3,
     port: flags.port,
     roundTripMs: flags.roundTrip,
     endpoints,
     credentials: endpoints && readCredentials(endpoints, flags),
-    clients: flags.clients,
+    clients: flags.clients ?? (isPaced ? defaultPacedClients : defaultClients),
     keys: flags.keys,
     tls: flags.tls,
     mirror: flags.mirror,
