@@ -34,6 +34,14 @@ test('reads skip lock keys, which do not count against a limit', async () => {
   expect(await stock.get(lockKey?.keyText.slice('stock/'.length) ?? '')).toBeUndefined();
 });
 
+test('setTtl does not detach a lock from its lease', async () => {
+  await using setup = await lockedStock();
+  const { kv, stock } = setup;
+  const [before] = await kv.range({ prefix: 'stock/z/' }).all();
+  expect(await stock.setTtl(before?.keyText.slice('stock/'.length) ?? '', null)).toBeUndefined();
+  expect(await kv.range({ prefix: 'stock/z/' }).all()).toEqual([before]);
+});
+
 test('watches and views report no lock, also of one that was taken before they began', async () => {
   await using setup = await lockedStock();
   const { kv, stock, locks } = setup;

@@ -107,7 +107,13 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 
   async setTtl(id: string, ttlMs: number | null, options?: SetTtlOptions): Promise<PutResult | undefined> {
-    return this.#client.setTtl(this.#idToKey(id), ttlMs, options);
+    const keyText = this.#idToKey(id);
+    // Only a key that ends like a lease id can belong to a lock, so the others need no read.
+    if (/\/[0-9a-f]{1,14}$/.test(keyText)) {
+      const stored = await this.#client.get(keyText, { timeoutMs: options?.timeoutMs, signal: options?.signal });
+      if (stored !== undefined && isLockKey(stored)) return undefined;
+    }
+    return this.#client.setTtl(keyText, ttlMs, options);
   }
 
   async delete(
