@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { bootstrappingHeader } from '../../base/http.js';
+import { bootstrappingHeader, errorCodeHeader } from '../../base/http.js';
 import { syncDirectory } from '../../server/backup/backup-directory.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import { readLocalMemberAt } from '../../server/local-data-dir.js';
@@ -112,8 +112,10 @@ async function probeNodeState(nodeId: string, address: string, options: HttpOpti
   } catch (error) {
     const response = error instanceof HttpStatusError ? error.response : undefined;
     if (response?.headers[bootstrappingHeader] !== undefined) return { nodeId, state: 'empty' };
-    // Only a member has an access table by which to ask for credentials.
-    if (response?.statusCode === 401) return { nodeId, state: 'member' };
+    // Only a member has an access table by which to deny a request, so this probe needs no token. A 403 with an error
+    // code rejects the certificate itself, which an empty node does too.
+    const isUserDenied = response?.statusCode === 403 && response.headers[errorCodeHeader] === undefined;
+    if (response?.statusCode === 401 || isUserDenied) return { nodeId, state: 'member' };
     return { nodeId, state: 'unknown', reason: (error as Error).message };
   } finally {
     http.close();
