@@ -211,6 +211,16 @@ test('the repeat command of a run with programs names its faults unless it had t
   expect(formatRepeatCommand({ ...settings, isPaced: true })).not.toContain('--faults');
 });
 
+test('the repeat command for a running cluster has the certificate files, and no secret', () => {
+  const tls = { ca: 'ca.crt', cert: 'my user.crt', key: 'user.key', passphrase: 'secret' };
+  const settings = { seed: 7, seconds: 20, nodes: 3, clients: 3, keys: 1, faults: [], endpoints: ['db:7401'] };
+  const command = formatRepeatCommand({ ...settings, credentials: { tls, token: 'secret' } });
+  expect(command).toContain("--endpoints db:7401 --ca ca.crt --cert 'my user.crt' --key user.key");
+  expect(command).not.toContain('secret');
+  const inline = { tls: { key: '-----BEGIN PRIVATE KEY-----\nsecret' }, token: undefined };
+  expect(formatRepeatCommand({ ...settings, credentials: inline })).not.toContain('secret');
+});
+
 test('--faults takes groups beside single faults', () => {
   expect(parseFaults('kill,partition')).toEqual(['kill', 'one-way', 'isolate', 'split', 'ring', 'flapping']);
   const others = ['members', 'certificates', 'rot', 'loss', 'rescue'];

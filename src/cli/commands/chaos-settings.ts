@@ -64,6 +64,14 @@ export function defaultFaultsFor(hasTls: boolean, programs: ProgramSettings | un
   ];
 }
 
+/** The command is printed and stored in the report, so it gets only paths, and never the contents of a PEM file. */
+function formatCertificateFlags(tls: TlsOptions | undefined): string[] {
+  return (['ca', 'cert', 'key'] as const).flatMap((name) => {
+    const file = tls?.[name];
+    return typeof file === 'string' && !file.includes('-----BEGIN') ? [`--${name}`, file] : [];
+  });
+}
+
 /** The command line that plans the same faults and runs the same programs. */
 export function formatRepeatCommand(settings: ChaosSettings): string {
   const { seed, seconds, faults, nodes, clients, keys, endpoints, tls = false, mirror, programs } = settings;
@@ -76,6 +84,7 @@ export function formatRepeatCommand(settings: ChaosSettings): string {
   return formatCommand([
     ...['kvorum', 'chaos', '--seed', String(seed)],
     ...(endpoints === undefined ? ['--nodes', String(nodes)] : ['--endpoints', endpoints.join()]),
+    ...formatCertificateFlags(settings.credentials?.tls),
     ...(settings.port === undefined ? [] : ['--port', String(settings.port)]),
     ...(roundTripMs === 0 ? [] : ['--round-trip', `${roundTripMs}ms`]),
     ...['--seconds', String(seconds), '--clients', String(clients), '--keys', String(keys)],
