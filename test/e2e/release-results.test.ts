@@ -49,6 +49,11 @@ test.each([
   expect(release(['--status']).status).toBe(0);
 });
 
+test('a stage that the machine cannot run is recorded as not run, and has not passed', () => {
+  expect(release([], 'return $not_run_code')).toEqual({ status: 1, ran: ['first', 'second'], pending: 'second' });
+  expect(String(shell('cat .kvorum/release/*/second.stage'))).toMatch(/^not-run /);
+});
+
 test('a named stage always runs, and its latest result counts', () => {
   expect(release(['second'])).toEqual({ status: 0, ran: ['second'], pending: 'first' });
   expect(release(['second'], 'false')).toEqual({ status: 1, ran: ['second'], pending: 'first second' });
