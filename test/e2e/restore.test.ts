@@ -128,7 +128,7 @@ test('a cluster that lost all its machines is restored from a backup', async () 
   expect(revision).toBeGreaterThan(2 ** 32);
   expect(await client.count({ prefix: 'kept/' })).toBe(50);
   expect(await ttl()).toMatch(/^expires in 8\d{4}s\n$/);
-  await untilPrints(nodes[0] ?? expect.unreachable(), /kept 1 keys with a TTL; it dropped 0 .* and 2 on leases/);
+  await untilPrints(nodes[0] ?? expect.unreachable(), /kept 1 key with a TTL; it dropped 0 .* and 2 on leases/);
   await ttl('--remove');
   expect([await ttl(), (await client.get('voucher'))?.text()]).toEqual(['no TTL\n', '50']);
   expect((await client.get('kept/7'))?.text()).toBe('7');

@@ -72,7 +72,9 @@ export async function writeExport(
   if (json) return printMessage(toJsonLine(warning === undefined ? facts : { ...facts, warning }));
   if (warning !== undefined) printMessage(warning);
   const others =
-    left === 0 ? '' : `; skipped ${left} attached to a lease or with a TTL (use --leased to export leased keys too)`;
+    left === 0
+      ? ''
+      : `; skipped ${left} attached to a lease or with a TTL (use --leased to export them as permanent keys)`;
   printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
 }
 

@@ -60,7 +60,13 @@ function addPutCommand(program: Command): void {
     )
     .option('--if-absent', 'only if the key does not exist')
     .option('--lease <id>', 'attach the key to this lease, which deletes it on expiry or revocation', parseLeaseId)
-    .addOption(durationOption('--ttl <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl))
+    .addOption(
+      durationOption(
+        '--ttl <time>',
+        'delete the key after this time, or up to 5% later',
+        '30s, from 1s to 30d',
+      ).argParser(parseTtl),
+    )
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {
         throw new UsageError('--if-absent cannot be used with --if-revision');

@@ -41,7 +41,7 @@ export function addLockCommands(program: Command): void {
 function addTtlFlag(command: Command): Command {
   const description = 'lease TTL, which is how long others wait if this process dies or is disconnected';
   return command.addOption(
-    durationOption('--ttl <time>', description).argParser(parseTtl).default(defaultTtlMs, '15s'),
+    durationOption('--ttl <time>', description, '30s, from 1s to 30d').argParser(parseTtl).default(defaultTtlMs, '15s'),
   );
 }
 

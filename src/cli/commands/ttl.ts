@@ -26,7 +26,13 @@ export function addTtlCommand(program: Command): void {
   addGuardFlag(addClientFlags(program.command('ttl')))
     .description('print the time left of a key, or change its TTL and keep its value')
     .argument('<key>', keyHelp, parseKey)
-    .addOption(durationOption('--set <time>', 'delete the key after this time, or up to 5% later').argParser(parseTtl))
+    .addOption(
+      durationOption(
+        '--set <time>',
+        'delete the key after this time, or up to 5% later',
+        '30s, from 1s to 30d',
+      ).argParser(parseTtl),
+    )
     .option('--remove', 'keep the key until it is deleted')
     .addOption(
       new Option('--if-revision <revision>', 'only if the key was last modified at this revision').argParser(

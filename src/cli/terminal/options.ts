@@ -118,8 +118,8 @@ export function timeoutOption(description: string, defaultMs: number): Option {
 }
 
 /** An option that takes a duration. Its help text includes the units. */
-export function durationOption(flags: string, description: string): Option {
-  return new Option(flags, `${description}: a number with its unit (ms, s, m, h or d), such as 500ms or 5s`).argParser(
+export function durationOption(flags: string, description: string, examples = '500ms or 5s'): Option {
+  return new Option(flags, `${description}: a number with its unit (ms, s, m, h or d), such as ${examples}`).argParser(
     parseDuration,
   );
 }
