@@ -71,6 +71,7 @@ class Bench {
     const nothing = (): void => undefined;
     const peers = {
       sendPings: nothing,
+      sendCondition: nothing,
       isUp: () => false,
       peerRemoteHost: () => undefined,
       send: nothing,
