@@ -3,11 +3,10 @@
 
 import { Worker } from 'node:worker_threads';
 import type { WorkerResponse, Job } from './jobs.js';
-import type * as simWorker from './worker.js';
+// The worker is loaded by its URL. This import shows the dependency to the check for unused files.
+import type {} from './worker.js';
 
-/** The worker's module. `SimWorker` below records the dependency as a type import. */
 const workerUrl = new URL('./worker.js', import.meta.url);
-export type SimWorker = typeof simWorker;
 
 /** A run normally takes seconds, so one that takes this long is treated as hung. */
 const jobTimeoutMs = 300_000;

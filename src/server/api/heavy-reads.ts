@@ -89,14 +89,6 @@ export class HeavyReads {
     this.options = options;
   }
 
-  get runningReadCount(): number {
-    return this.runningCount;
-  }
-
-  get waitingReadCount(): number {
-    return this.waitingCount;
-  }
-
   /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
   add(read: HeavyRead): void {
     let queue = this.queuesByCaller.get(read.caller);

@@ -56,7 +56,6 @@ const clientHelloFrame = defineHelloFrame(1, {
   /** The cluster id learned on the client's first connection; `undefined` on that connection. */
   clusterId: optional(clusterId),
 });
-export type ClientHello = FrameValue<typeof clientHelloFrame>;
 
 const writeFrame = withFastPath(
   defineFrame(2, 'write', {
@@ -132,7 +131,6 @@ const statusFrame = extendFrameTwice(
     wantsPlacement: boolean,
   },
 );
-export type StatusRequest = FrameValue<typeof statusFrame>;
 
 /**
  * The client has stopped waiting, so the node may drop the request if it has not started. There is no
