@@ -1,8 +1,8 @@
-// The source code of the services on the recipes page.
+// The source code of the programs on the recipes page.
 
 import { blocksOf, readPage } from './doc-examples.js';
 
-export const [fastify = '', nest = ''] = readPage('guides/recipes.md')
-  .split('## NestJS')
+export const [keysAndLocks = '', fastify = '', nest = ''] = readPage('guides/recipes.md')
+  .split(/^## (?:Fastify|NestJS)$/m)
   .map((part) => blocksOf(part, 'ts').join('\n'));
 export const decorators = { experimentalDecorators: true };
