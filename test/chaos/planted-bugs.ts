@@ -1,4 +1,4 @@
-// Plants one bug at a time in a copy of examples/chaos, and runs the README's chaos command on it.
+// Plants one bug at a time in a copy of examples/chaos, and runs the chaos guide's command on it.
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -4,9 +4,18 @@ import { mkdirSync, readFileSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/main.js';
+import { freePorts } from '../ports.js';
 import { compileErrorsOf } from './compile-examples.js';
 import { blocksOf, root, withEndpoints } from './doc-examples.js';
-import { cleanUpAll, runUntil, startCluster, startProgram, temporaryDirectory, type TestCluster } from './processes.js';
+import {
+  cleanUpAll,
+  onCleanup,
+  runUntil,
+  startCommand,
+  startProgram,
+  temporaryDirectory,
+  untilPrints,
+} from './processes.js';
 
 const readme = readFileSync(join(root, 'README.md'), 'utf8');
 const blocks = (language: string): string[] => blocksOf(readme, language);
@@ -15,10 +24,17 @@ const page = (name: string): string => readFileSync(join(root, `docs/${name}.md`
 
 const commandLines = blocks('sh').flatMap((block) => block.trim().split('\n'));
 
-let shared: TestCluster;
+let endpoints: string[];
+let environment: Record<string, string>;
 
 beforeAll(async () => {
-  shared = await startCluster();
+  const ports = await freePorts(3);
+  const dev = startCommand(['dev', '--port', String(ports[0])], { cwd: temporaryDirectory() });
+  // Its nodes must have stopped before their directory is removed.
+  onCleanup(() => dev.child.kill() && dev.result);
+  await untilPrints(dev, /Ctrl-C stops the cluster/);
+  endpoints = ports.map((port) => `127.0.0.1:${port}`);
+  environment = { KVORUM_ENDPOINTS: endpoints.join() };
 });
 
 afterAll(cleanUpAll);
@@ -32,14 +48,14 @@ describe('README', () => {
     const [example = ''] = blocks('js');
     const isPasted = source === 'its default addresses';
     // With the variable set, the default addresses must not be used, so they are made invalid.
-    const code = withEndpoints(example, isPasted ? shared.cluster.endpoints : ['invalid', 'invalid', 'invalid']);
+    const code = withEndpoints(example, isPasted ? endpoints : ['invalid', 'invalid', 'invalid']);
     // Within the package, its own name resolves through the same `exports` that users get.
     const result = await startProgram(process.execPath, ['--input-type=module', '--eval', code], {
       cwd: root,
-      environment: isPasted ? {} : shared.environment,
+      environment: isPasted ? {} : environment,
     }).result;
     expect(result.stderr).toBe('');
-    expect(result.stdout).toBe('users/42 Ada Lovelace\n');
+    expect(result.stdout).toBe('Ada\n');
     expect(result.code).toBe(0);
   });
 
@@ -101,13 +117,17 @@ describe('README', () => {
     );
   });
 
-  test('its commands against a cluster run', async () => {
-    const { environment } = shared;
-    const lines = commandLines.filter((line) => /^node bin\/kvorum\.js (?!start|dev)/.test(line));
-    expect(lines.length).toBeGreaterThanOrEqual(4);
-    for (const line of lines) {
-      await runUntil(line.split(' ').slice(2), { environment });
-    }
+  test('its commands write and read while the leader is partitioned', async () => {
+    const lines = commandLines.filter((line) => line.startsWith('node bin/kvorum.js '));
+    const outputs: string[] = [];
+    for (const line of lines) outputs.push((await runUntil(line.split(' ').slice(2), { environment })).stdout.trim());
+    expect(outputs).toEqual([
+      expect.stringMatching(/^partitioned n\d$/),
+      expect.any(String),
+      'Grace',
+      expect.stringMatching(/^healed n\d$/),
+      expect.stringContaining('failures tolerated'),
+    ]);
   });
 
   test('its first commands are scripts of the package', async () => {
