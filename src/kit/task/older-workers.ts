@@ -1,5 +1,5 @@
 // The rules for sharing a queue with workers and callers of earlier releases. This file has the conditions that exist
-// only for them, and lists where other code allows for them. docs/operations/upgrading.md describes the consequences.
+// only for them, and lists where other code allows for them. docs/reference/older-releases.md has the consequences.
 // This file has no Node imports.
 //
 // A worker of 0.2.0, called a legacy worker in the code, runs an older format:
