@@ -223,9 +223,9 @@ describe('an installed package', () => {
     // The client shares the wire format, the limits, the format levels and the access model with the server.
     const allowed =
       /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level|access\/(model|encoding|validation))\.js$/;
-    // To verify a backup, it also computes the content hash as a node does.
+    // To verify a backup, it also computes the content hash and decodes the TTL leases as a node does.
     const forBackups =
-      /^kv\/(backup\/(access|integrity)|revision-gaps|state-hash|records\/(access-record|checksum|failure|schema|skip-list))\.js$/;
+      /^kv\/(backup\/(access|integrity|ttl-leases)|revision-gaps|state-hash|records\/(access-record|checksum|failure|schema|skip-list))\.js$/;
     expect(loaded.filter((path) => !allowed.test(path) && !forBackups.test(path))).toEqual([]);
   });
 

@@ -60,7 +60,7 @@ export function buildPutCall(key: ByteString, value: ByteString, base: Entry | n
   return {
     method: 'PUT',
     path: '/v1/kv',
-    query: { key, keepLease: base?.leaseId ? true : undefined },
+    query: { key, keepLease: base?.leaseId ? 'true' : undefined },
     headers,
     body: value,
   };

@@ -251,6 +251,9 @@ export class TestCluster implements AsyncDisposable {
    *
    * @example
    * ```ts
+   * import { testCluster } from 'kvorum/testing';
+   *
+   * await using cluster = await testCluster();
    * await cluster.client({ name: 'worker' }).lock('locks/report', { ttlMs: 5_000 });
    * cluster.kill('worker');
    * await cluster.client().lock('locks/report'); // acquired when the lease has expired

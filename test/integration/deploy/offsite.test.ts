@@ -31,8 +31,8 @@ describeWithProgram('helm', 'the CronJob', (helm) => {
     const manifests = await render(helm, { offsite });
     const [, script = ''] = offsitePodOf(manifests).containers[0].command;
     expect(script).toBe('/opt/kvorum/deploy/offsite/upload-backup.mjs');
-    expect(readFileSync(join(root, 'deploy/Dockerfile'), 'utf8')).toContain(
-      'COPY deploy/offsite /opt/kvorum/deploy/offsite',
+    expect(readFileSync(join(root, 'deploy/Dockerfile'), 'utf8')).toMatch(
+      /WORKDIR \/opt\/kvorum\n.*COPY deploy\/offsite deploy\/offsite\n.*COPY --from=application \/opt\/kvorum \/opt\/kvorum\n/s,
     );
     expect(readFileSync(join(root, 'deploy/Dockerfile.dockerignore'), 'utf8')).toContain('\n!deploy/offsite\n');
     expect(manifests.find(({ kind }) => kind === 'CronJob')?.spec).toMatchObject({
