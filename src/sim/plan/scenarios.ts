@@ -31,7 +31,8 @@ const earlyLogCompactionSettings: Partial<Knobs> = { snapshotLogEntriesMax: 10, 
 
 /** Each scenario with the percentage of seeds that use it. */
 const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scenario]>> = {
-  installs: [7, crashDuringInstall],
+  installs: [6, crashDuringInstall],
+  sharing: [1, bulkWritersBesideLocks],
   regions: [1, failoversBetweenRegions],
   overtaken: [4, logOvertakesSnapshot],
   longTail: [4, longUncommittedTail],
@@ -49,7 +50,6 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   otherStates: [1, divergedStateMachines],
   churn: [8, membershipChurn],
   verdicts: [2, faultsUnderVerdicts],
-  sharing: [1, bulkWritersBesideLocks],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);

@@ -173,11 +173,12 @@ class Simulation {
     let endUs = this.plan.safetyMs * 1000;
     let [backlog, earlierBacklog] = [Infinity, Infinity];
     // A leader whose disk stays slow may need more than one healed phase for the operations that queued up.
+    // The last of them may start at the very end of a phase, so one more follows.
     do {
       endUs += this.plan.healMs * 1000;
       while (!world.violations.hasAny && !isOver() && this.step(endUs));
       [earlierBacklog, backlog] = [backlog, this.clients.reduce((sum, client) => sum + client.backlogCount, 0)];
-    } while (backlog > 0 && backlog < earlierBacklog);
+    } while (backlog < earlierBacklog && (backlog > 0 || earlierBacklog !== Infinity));
     if (!world.violations.hasAny) this.verify();
     for (const violation of world.violations.list) world.trace.addViolation(violation);
     return this.buildResult();
