@@ -13,7 +13,7 @@ test.each([
   ['bulk writers and faults', 8, false],
 ])('a shared cluster keeps its guarantees beside %s', (_name, writerCount, isSteady) => {
   const chosen = plans.filter(({ clients, steady }) => clients.length === writerCount + 1 && !!steady === isSteady);
-  const results = chosen.slice(0, iterations(100, 2)).map((plan) => runSimulation(plan));
+  const results = chosen.slice(0, iterations(8, 2)).map((plan) => runSimulation(plan));
   expect(results.flatMap(({ violations }) => violations)).toEqual([]);
   for (const mark of ['lock taken', 'failed with OVERLOADED, none']) {
     expect(

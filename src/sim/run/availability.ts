@@ -54,8 +54,10 @@ export class AvailabilityChecker {
     const { violations, history, goal, untilMs, quietClient } = this.options;
     const lostCount = this.options.lostLeaseCount();
     if (lostCount > 0) violations.add('steadiness', 'cluster', `${lostCount} leases were lost in a healthy cluster`);
-    for (const { client, calledUs, returnedUs = untilMs * 1_000, result } of history.operations) {
+    for (const { client, call, calledUs, returnedUs = untilMs * 1_000, result } of history.operations) {
       if (client !== quietClient || calledUs < goal.fromMs * 1_000) continue;
+      // This call is a series of requests, and starts again whenever its revision is compacted.
+      if (call.kind === 'transaction' && call.readsFirst) continue;
       const waitMs = Math.floor((returnedUs - calledUs) / 1_000);
       if (waitMs <= waitMsMax && result?.kind !== 'failed') continue;
       const end = result?.kind === 'failed' ? `, and failed with ${result.code}` : '';
