@@ -17,27 +17,15 @@ import {
   putUint32,
   type ByteString,
 } from '../base/bytes.js';
-import {
-  isSamePositionAt,
-  latestMetaBytes,
-  readLatestMeta,
-  writeLatestMeta,
-  type LatestKeyMeta,
-  type Version,
-} from './records/schema.js';
+import { latestMetaBytes, readLatestMeta, writeLatestMeta, type LatestKeyMeta } from './records/schema.js';
 
-// Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 value state; then the
+// Record layout: u32 record length, u32 slot, u32 key length, u8 used in this pass, u8 has value; then the
 // key, head and value, and possibly unused space left from an earlier state.
 const slotOffset = 4;
 const keyLengthOffset = 8;
 const recentlyUsedFlagOffset = 12;
-const valueStateOffset = 13;
+const hasValueFlagOffset = 13;
 const keyOffset = 14;
-
-const noValue = 0;
-const hasValue = 1;
-/** The value is not cached, but a range has read it since the key's last write. */
-const wasReadByRange = 2;
 
 /** A slot is two words: the key's hash, and the offset of its record plus 1 (0 if the slot is free). */
 const wordsPerSlot = 2;
@@ -69,12 +57,6 @@ const admitEveryNthKey = 7;
  * up to the new record's length plus this many bytes.
  */
 const secondChanceBytesMax = 8_192;
-/**
- * Ranges add heads and values only until this fraction of the ring has been written for the first time. They
- * therefore evict nothing from the full-sized ring, and leave space in which every other key is admitted.
- */
-const rangeHeadsFractionMax = 1 / 4;
-const rangeValuesFractionMax = 7 / 8;
 
 export class KeyCache {
   private readonly bytesMax: number;
@@ -109,7 +91,7 @@ export class KeyCache {
   getValue(key: ByteString, head: LatestKeyMeta): Uint8Array | undefined {
     const { ring } = this;
     const at = ring.find(key);
-    if (at === noSlot || ring.records[at + valueStateOffset] !== hasValue) return undefined;
+    if (at === noSlot || ring.records[at + hasValueFlagOffset] === 0) return undefined;
     const valueAt = at + keyOffset + key.length + latestMetaBytes(head);
     return copyToPooled(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
@@ -123,61 +105,13 @@ export class KeyCache {
   /** Caches the value of the key's latest state. The caller has verified its checksum. */
   setValue(key: ByteString, head: LatestKeyMeta, value: Uint8Array): void {
     const at = this.ring.find(key);
-    if (at === noSlot || this.ring.records[at + valueStateOffset] === hasValue) return;
+    if (at === noSlot || this.ring.records[at + hasValueFlagOffset] === 1) return;
     if (value.length > smallValueBytesMax) {
       if (value.length > this.bytesMax * valueFractionMax) return;
       if (value.length > this.ring.capacityBytes * valueFractionMax) this.grow();
       if (!this.ring.shouldAdmitNewKey()) return;
     }
     this.write(key, head, value);
-  }
-
-  /** Like `getValue`, for a head that may no longer be the key's latest. */
-  peekValue(key: ByteString, head: LatestKeyMeta): Uint8Array | undefined {
-    return this.findVersion(key, head) === noSlot ? undefined : this.getValue(key, head);
-  }
-
-  /** Caches the latest state of a key that a range has read, if there is unused space. */
-  offerHead(key: ByteString, head: LatestKeyMeta): void {
-    const length = keyOffset + key.length + latestMetaBytes(head);
-    if (this.ring.find(key) !== noSlot || !this.growAndCheckSpace(length, rangeHeadsFractionMax)) return;
-    if (this.ring.hasFreeSlot()) this.write(key, head, undefined);
-  }
-
-  /**
-   * Caches a verified value that a range has read, if it is still the key's latest and there is unused space. It
-   * takes two reads, so that a single export caches no values.
-   */
-  offerValue(version: Version): void {
-    const { key, value } = version;
-    const at = this.findVersion(key, version);
-    const { records } = this.ring;
-    if (at === noSlot || records[at + valueStateOffset] === hasValue || value.length > smallValueBytesMax) return;
-    if (records[at + valueStateOffset] === noValue) {
-      records[at + valueStateOffset] = wasReadByRange;
-      return;
-    }
-    // A version from the store lacks the head's links.
-    const head = readLatestMeta(records, at + keyOffset + key.length);
-    const length = keyOffset + key.length + latestMetaBytes(head) + value.length;
-    if (uint32At(records, at) >= length || this.growAndCheckSpace(length, rangeValuesFractionMax))
-      this.write(key, head, value);
-  }
-
-  /** The offset of the key's record if it holds that version, or `noSlot`. */
-  private findVersion(key: ByteString, head: LatestKeyMeta): number {
-    const at = this.ring.find(key);
-    return at !== noSlot && isSamePositionAt(this.ring.records, at + keyOffset + key.length, head) ? at : noSlot;
-  }
-
-  /**
-   * Whether a record fits in the unused part of the ring's first `fraction`. If the small initial ring is used up, it
-   * is first replaced by the full one, which drops its records. That happens once, whichever kind of access fills it.
-   */
-  private growAndCheckSpace(length: number, fraction: number): boolean {
-    if (this.ring.capacityBytes < this.bytesMax && this.ring.hasUnusedSpace(length, 1)) return true;
-    this.grow();
-    return this.ring.hasUnusedSpace(length, fraction);
   }
 
   private grow(): void {
@@ -190,7 +124,7 @@ export class KeyCache {
     const at = ring.reserve(key, valueAt + (value?.length ?? 0));
     if (at === noSlot) return;
     writeLatestMeta(ring.records, head, at + keyOffset + key.length);
-    ring.records[at + valueStateOffset] = value === undefined ? noValue : hasValue;
+    ring.records[at + hasValueFlagOffset] = value === undefined ? 0 : 1;
     if (value !== undefined) ring.records.set(value, at + valueAt);
   }
 }
@@ -229,15 +163,6 @@ class RingBuffer {
     if (!this.isFull) return true;
     this.admissionCount = (this.admissionCount + 1) % admitEveryNthKey;
     return this.admissionCount === 0;
-  }
-
-  hasUnusedSpace(length: number, fraction: number): boolean {
-    return !this.isFull && this.writeOffset + length <= fraction * this.records.length;
-  }
-
-  /** Whether the key of the last `find` can be added without evicting another from its bucket. */
-  hasFreeSlot(): boolean {
-    return this.recordOffset(this.chooseSlot(this.lastHash)) === noSlot;
   }
 
   /** The offset of the key's record, or `noSlot`. */

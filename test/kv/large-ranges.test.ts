@@ -1,4 +1,4 @@
-// The fast paths of ranges: heads and values from the key cache, synchronous reads of small values, and the skipping
+// The fast paths of ranges: heads from the key cache, synchronous reads of small values, and the skipping
 // of deleted keys. They need more keys than the state machine's property test has.
 
 import fc from 'fast-check';
@@ -40,14 +40,13 @@ function countReads(bench: Bench, read: () => unknown): Record<'fetches' | 'keys
 }
 
 describe('a listing', () => {
-  test('needs only the keys from the store from its third time on, and then only what has changed', () => {
+  test('of recently written keys takes their heads from the cache', () => {
     const bench = createFilled(200);
-    bench.restart();
     const list = (): { records: number; values: number } => countReads(bench, () => bench.range());
-    expect([list(), list(), list()]).toMatchObject([{ values: 200 }, { values: 200 }, { records: 0, values: 0 }]);
+    expect([list(), list()]).toMatchObject([{ values: 200 }, { records: 0, values: 200 }]);
     bench.run(put(keyAt(7), 'other'));
     bench.write();
-    expect(list()).toMatchObject({ records: 0, values: 1 });
+    expect(list()).toMatchObject({ records: 0, values: 200 });
     expect(text(bench.range().records[7])).toBe('other');
   });
 
@@ -68,7 +67,7 @@ describe('a listing', () => {
     expect([list(), list(), list(), list()]).not.toContain(0);
   });
 
-  test('does not take or cache the value of another version', () => {
+  test('returns the values of its revision if writes overtake it', () => {
     const bench = createFilled(100);
     bench.range();
     const listing = bench.startRange({});
@@ -85,7 +84,7 @@ describe('a listing', () => {
       expect(bench.range().records.slice(1, 3).map(text)).toEqual(['newer', 'newer']);
   });
 
-  test('evicts nothing from the cache, and leaves space for other keys', () => {
+  test('evicts nothing from the cache', () => {
     const bench = createFilled(2_000, 120_000, 'v'.repeat(100));
     bench.restart();
     const getAll = (from: number): unknown => numbers(from, from + 40).map((at) => bench.machine.getAt(keyAt(at), 0));
@@ -122,7 +121,9 @@ describe('a listing', () => {
   ])('fails on %s that is corrupt, each time', (_, storeKey) => {
     const bench = createFilled(100);
     bench.restart();
-    for (let count = 0; count < 2; count++) bench.range({ end: keyAt(45), limit: 40 });
+    // With most heads in the cache, the listing reads the others one by one.
+    for (const at of numbers(0, 45)) bench.machine.getAt(keyAt(at), 0);
+    bench.range({ end: keyAt(45), limit: 40 });
     const record = assertDefined(bench.store.records.get(storeKey), 'the record');
     record.set([(record.at(-1) ?? 0) ^ 1], record.length - 1);
     for (let count = 0; count < 3; count++)

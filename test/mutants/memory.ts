@@ -14,8 +14,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: knownKeys,
-        find: 'ring.records[at + valueStateOffset] = value === undefined ? noValue : hasValue;',
-        replace: 'if (value !== undefined) ring.records[at + valueStateOffset] = hasValue;',
+        find: 'ring.records[at + hasValueFlagOffset] = value === undefined ? 0 : 1;',
+        replace: 'if (value !== undefined) ring.records[at + hasValueFlagOffset] = 1;',
       },
     ],
   },

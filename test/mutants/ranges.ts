@@ -4,7 +4,6 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const knownSpans = 'storage/leveldb/known-spans.ts';
 const deletedSpans = 'kv/deleted-spans.ts';
-const keyCache = 'kv/key-cache.ts';
 const inStorage = (name: string): KillingTest => ({ file: 'test/storage/leveldb-range-reader.test.ts', name });
 const inStateMachine = (name: string): KillingTest => ({ file: 'test/kv/large-ranges.test.ts', name });
 
@@ -38,30 +37,6 @@ export const rangeMutants: readonly Mutant[] = [
     name: 'a scan skips keys that were deleted after its revision',
     test: inStateMachine('are fetched only once at the head of a queue'),
     edits: [{ file: deletedSpans, find: ' || revision < span.sinceRevision', replace: '' }],
-  },
-  {
-    id: 'RANGE6',
-    name: 'a range takes the cached value of another version',
-    test: inStateMachine('does not take or cache the value of another version'),
-    edits: [
-      {
-        file: keyCache,
-        find: ' && isSamePositionAt(this.ring.records, at + keyOffset + key.length, head)',
-        replace: '',
-      },
-    ],
-  },
-  {
-    id: 'RANGE7',
-    name: 'a range evicts keys from the cache',
-    test: inStateMachine('evicts nothing from the cache, and leaves space for other keys'),
-    edits: [
-      {
-        file: keyCache,
-        find: '!this.isFull && this.writeOffset + length <= fraction * this.records.length',
-        replace: 'true',
-      },
-    ],
   },
   {
     id: 'RANGE8',

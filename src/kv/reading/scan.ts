@@ -73,8 +73,6 @@ interface KeyResolution {
   nextSubRevision: number;
   nextValueBytes: number;
   version: Version | undefined;
-  /** The value of `latestMeta`, if it came from the cache instead of `version`. */
-  cachedValue: Uint8Array | undefined;
   /** The key did not exist at the revision. */
   isAbsent: boolean;
 }
@@ -210,12 +208,12 @@ class Scan {
   }
 
   private merge(live: readonly LiveRecord[], tombstones: readonly StoreRecord[]): void {
-    const { sliceKeysMax, reverse, requiredData } = this.plan;
+    const { sliceKeysMax, reverse } = this.plan;
     const { remainingSpan, sliceKeys } = this;
     const { memtables } = this.source;
     this.sliceKeys = Math.min(sliceGrowthFactor * sliceKeys, sliceKeysMax);
     const { coveredSpan, candidates } = memtables.merge(remainingSpan, sliceKeys, reverse, live, tombstones);
-    if (live[0]?.head === undefined) memtables.rangeCache.onSliceFetched(candidates, requiredData === 'values');
+    if (live[0]?.head === undefined) memtables.rangeCache.onSliceFetched(candidates);
     if (!reverse) memtables.deletedSpans.onSliceMerged(remainingSpan.start, candidates, this.source.newestRevision());
     this.candidates = reverse ? candidates.reverse() : candidates;
     this.position = 0;
@@ -244,7 +242,6 @@ class Scan {
       nextSubRevision: 0,
       nextValueBytes: 0,
       version: undefined,
-      cachedValue: undefined,
       isAbsent: false,
     };
     if (latestMeta.modRevision > this.plan.revision) {
@@ -337,7 +334,7 @@ class Scan {
   private onVersionRead(step: KeyResolution, version: Version): void {
     const isCurrent = !step.latestMeta.deleted && version.modRevision === step.latestMeta.modRevision;
     this.visitResolved(step, isCurrent ? verifyAgainstLatestMeta(step.latestMeta, version) : version);
-    // One large scan would evict the working set, so ranges only offer their values to the cache (range-cache.ts).
+    // One large scan would evict the working set, so ranges do not add to the cache.
     if (isCurrent && this.isOneKeyRead) this.source.memtables.cacheFetched(version);
   }
 
@@ -365,18 +362,11 @@ class Scan {
   private readSmallValues(steps: readonly KeyResolution[], proceed: () => void): void {
     const { memtables } = this.source;
     this.pause(() => {
-      let reads = 0;
       for (let at = 0; at < steps.length; at++) {
-        const step = steps[at] as KeyResolution;
-        const { key, latestMeta, nextRevision, nextSubRevision } = step;
-        const isLatest = nextRevision === latestMeta.modRevision;
-        step.cachedValue = isLatest ? memtables.rangeCache.peekValue(key, latestMeta) : undefined;
-        if (step.cachedValue !== undefined) continue;
         if (memtables.reader.areVersionReadsSlow) return this.fetchVersions(steps.slice(at), proceed);
-        if (reads++ === syncValuesMax) return this.readSmallValues(steps.slice(at), proceed);
-        const version = memtables.readVersion(key, nextRevision, nextSubRevision);
-        this.onVersionRead(step, version);
-        if (isLatest) memtables.rangeCache.offerValue(version);
+        if (at === syncValuesMax) return this.readSmallValues(steps.slice(at), proceed);
+        const step = steps[at] as KeyResolution;
+        this.onVersionRead(step, memtables.readVersion(step.key, step.nextRevision, step.nextSubRevision));
       }
       proceed();
     }, bytesToRead(steps));
@@ -392,12 +382,11 @@ class Scan {
     for (let at = from; at < to; at++) {
       const step = batch[at] as KeyResolution;
       if (step.isAbsent) continue;
-      const { version, cachedValue } = step;
+      const { version } = step;
       // Do not retain delivered versions.
-      step.version = step.cachedValue = undefined;
+      step.version = undefined;
       this.visitCount++;
-      if (!this.visit(step.key, version ?? step.latestMeta, version?.value ?? cachedValue))
-        return this.finish(undefined);
+      if (!this.visit(step.key, version ?? step.latestMeta, version?.value)) return this.finish(undefined);
     }
     if (to < batch.length) return this.readAndDeliverFrom(batch, to);
     const isDone = this.position >= this.candidates.length;

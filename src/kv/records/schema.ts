@@ -340,11 +340,6 @@ export function readLatestMeta(source: Buffer, at: number): LatestKeyMeta {
   };
 }
 
-/** Whether `writeLatestMeta` wrote a head with the same position in history. */
-export function isSamePositionAt(source: Buffer, at: number, { modRevision, sub }: LatestKeyMeta): boolean {
-  return uint64At(source, at) === modRevision && uint32At(source, at + 8) === sub;
-}
-
 /** Throws CORRUPT. `storeKey` is for the message. */
 export function decodeLive(record: Uint8Array, storeKey: ByteString): LatestKeyMeta {
   const bytes = asBuffer(record);

@@ -70,7 +70,7 @@ test('a listing holds what gets return, at any revision and only with the right 
     states.push({ revision, all: [] });
     if (stride !== 11) await cluster.advance(flushMs);
   }
-  const peekValue = vi.spyOn(KeyCache.prototype, 'peekValue');
+  const peek = vi.spyOn(KeyCache.prototype, 'peek');
   const listings: { state: (typeof states)[number]; options: Options; found: Received<'KV.Range'>; end: string }[] = [];
   for (const [options, at, isHalf] of fc.sample(fc.tuple(anyOptions, fc.nat(3), fc.boolean()), iterations(2_000, 60))) {
     const state = states[at] as (typeof states)[number];
@@ -78,7 +78,7 @@ test('a listing holds what gets return, at any revision and only with the right 
     const request = { ...options, key: appRange.key, range_end: end, revision: state.revision };
     listings.push({ state, options, end, found: await node.call('KV.Range', request, isHalf ? half : root) });
   }
-  expect(peekValue.mock.results.some(({ value }) => value !== undefined)).toBe(true);
+  expect(peek.mock.results.some(({ value }) => value !== undefined)).toBe(true);
   expect(await statusOf(node.call('KV.Range', appRange, half))).toBe('7 etcdserver: permission denied');
   // The gets come last, because they fill the cache too.
   for (const { revision, all } of states) {
