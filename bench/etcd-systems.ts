@@ -55,25 +55,30 @@ async function startEtcd(): Promise<System> {
   };
 }
 
+async function post(address: string, path: string, body: object): Promise<unknown> {
+  const request = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(3_000) };
+  const response = await fetch(`http://${address}/v3/${path}`, request);
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+/** Whether the node completes a linearizable read. */
+export function servesReads(address: string): Promise<boolean> {
+  return post(address, 'kv/range', { key: btoa('probe') }).then(
+    () => true,
+    () => false,
+  );
+}
+
+export async function isLeader(address: string): Promise<boolean> {
+  const status = (await post(address, 'maintenance/status', {})) as { header: { member_id: string }; leader?: string };
+  return status.header.member_id === status.leader;
+}
+
 /** Waits until every node serves a linearizable read, and returns the index of the leader. */
 export function untilServing({ name, addresses }: System): Promise<number> {
-  const post = async (address: string, path: string, body: object): Promise<unknown> => {
-    const response = await fetch(`http://${address}/v3/${path}`, {
-      method: 'POST',
-      body: JSON.stringify(body),
-    });
-    if (!response.ok) throw new Error(await response.text());
-    return response.json();
-  };
-  const isLeader = async (address: string): Promise<boolean> => {
-    await post(address, 'kv/range', { key: btoa('probe') });
-    const status = (await post(address, 'maintenance/status', {})) as {
-      header: { member_id: string };
-      leader?: string;
-    };
-    return status.header.member_id === status.leader;
-  };
   return until(async () => {
+    if ((await Promise.all(addresses.map(servesReads))).includes(false)) return false;
     const index = (await Promise.all(addresses.map(isLeader))).indexOf(true);
     return index >= 0 && index;
   }, `all nodes of ${name} to serve`);

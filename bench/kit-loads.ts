@@ -3,10 +3,7 @@
 import { z } from 'zod';
 import type { NodeProcess } from '../src/cli/bench/processes.js';
 import type { Kvorum } from '../src/client/index.js';
-import * as currentKit from '../src/kit/index.js';
-import type { TaskHandler } from '../src/kit/index.js';
-
-export type Kit = Pick<typeof currentKit, 'log' | 'task'>;
+import { log, task, type TaskHandler } from '../src/kit/index.js';
 
 export const inFlight = 64;
 export const payload = { text: 'x'.repeat(245) };
@@ -43,7 +40,7 @@ export async function untilCommitted(kv: Kvorum, prefix: string): Promise<void> 
   while ((await kv.range({ prefix: `${prefix}run/`, limit: 1 }).all()).length > 0) await kv.clock.sleep(2);
 }
 
-export function kvorumLoads(kv: Kvorum, nodes: readonly NodeProcess[], { log, task }: Kit = currentKit): KitLoad[] {
+export function kvorumLoads(kv: Kvorum, nodes: readonly NodeProcess[]): KitLoad[] {
   let prefixes = 0;
   const newPrefix = (): string => `bench${prefixes++}/`;
   const append = async (prefix: string, count: number): Promise<string> => {

@@ -1,193 +1,148 @@
-// npm run bench:run -- large: compares kvorum and etcd with a million keys, on this machine.
+// npm run bench:run -- large: the life of a large store on three members of kvorum and of etcd, through etcd's Go client.
 //
-//   npm run bench:run -- large [--keys 1000000] [--rounds 3]
+//   npm run bench:run -- large [--systems kvorum,etcd] [--keys 1000000] [--value-bytes 1024] [--rounds 1]
+//                              [--steps put,get,...] [--build DIRECTORY]
 //
-// Measures how fast 1,000 clients load the keys, and the memory of the largest node afterwards. Then, for
-// each system: random puts; the time from restarting one killed node, or all, to a linearizable read on it;
-// and the time from killing the leader to the next acknowledged write.
+// The steps run in this order. The default is all of them, and a chosen step brings those that it needs.
+//
+//   fill             8 clients write the keys in random order, in transactions of 100 puts
+//   settle           20 s with only the writer
+//   put, get, page   64 clients for 15 s each, on random keys; a page has 20 keys
+//   light            10 s with only the writer
+//   count, list      count all keys; list a sixteenth in pages of 1,000
+//   backup           save a backup
+//   restart          restart a killed follower, until it serves a linearizable read
+//   replace          replace a lost follower, likewise
+//   replace-busy     the same beside 64 writers at full speed
+//   delete-part      delete a sixteenth of the keys with one request
+//   delete-all       delete all keys with one request; kvorum rejects it above 250,000 keys
+//   restore          restore one member from the backup
+//   count-restored   count its keys
+//
+// Each step prints a line of JSON. "writer" is what a client that puts 200 keys a second saw meanwhile. CPU time is
+// the sum over the members. Memory is the peak anonymous RSS of the largest member and of the largest command,
+// sampled ten times a second. The last table has the medians over the rounds, and kvorum's figures divided by etcd's.
+// A step that fails is reported and left out of the table; the run continues, and exits with 1.
+//
+// Each round starts new clusters, one system at a time. A round with a million keys takes about 20 minutes. The data
+// is under TMPDIR. --build measures another built tree. It needs Linux; run `bench/etcd/etcd.sh install` first.
 
-import { readFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import type { Workload } from '../src/cli/bench/load.js';
+import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
-import { connect } from '../src/client/index.js';
-import { connectTo, currentLeader, cleanUpAll, startCluster } from '../test/e2e/processes.js';
-import { aWhile, until } from '../test/waiting.js';
+import { cleanUpAll } from '../test/e2e/processes.js';
+import { freePorts } from '../test/ports.js';
+import { alternately } from './etcd-systems.js';
+import { EtcdCluster, KvorumCluster } from './managed-cluster.js';
+import { steps, type StepResult } from './large-steps.js';
+import { machineName } from './machine.js';
+import { parseChoices } from './options.js';
 import { median } from './ratios.js';
-import { loadedFromHere, openEtcdLoad, startEtcdMembers, type Limits, type System } from './systems.js';
+import { etcdScript } from './systems.js';
 
 const { values } = parseArgs({
-  options: { keys: { type: 'string', default: '1000000' }, rounds: { type: 'string', default: '3' } },
+  options: {
+    systems: { type: 'string' },
+    keys: { type: 'string', default: '1000000' },
+    'value-bytes': { type: 'string', default: '1024' },
+    rounds: { type: 'string', default: '1' },
+    steps: { type: 'string' },
+    build: { type: 'string', default: '.' },
+  },
 });
-const keys = Number(values.keys);
-const all = [0, 1, 2];
-/** The timeout of one attempt. A request sent to a dead leader may never get a response. */
-const tryMs = 250;
+const systems = parseChoices('--systems', values.systems, ['kvorum', 'etcd']);
+const keys = integerParser(100, 100_000_000)(values.keys);
+if (keys % 100 !== 0) throw new Error(`--keys must be a multiple of 100, got ${keys}`);
+const valueBytes = integerParser(64, 8_192)(values['value-bytes']);
+const roundCount = integerParser(1, 100)(values.rounds);
+const timeScale = Math.ceil(keys / 1_000_000);
+const chosenSteps = new Set(['fill', ...parseChoices('--steps', values.steps, Object.keys(steps))]);
+if (chosenSteps.has('count-restored')) chosenSteps.add('restore');
+if (chosenSteps.has('restore')) chosenSteps.add('backup');
 
-/** A three-node cluster whose nodes are addressed by index. */
-interface Large extends Pick<System, 'name' | 'open'> {
-  pids(): readonly number[];
-  leader(): Promise<number>;
-  revision(): Promise<number>;
-  /** Resolves when the nodes have exited. */
-  kill(nodeIndexes: readonly number[]): Promise<unknown>;
-  start(nodeIndexes: readonly number[]): unknown;
-  /** One attempt at a linearizable read served by this node. */
-  read(nodeIndex: number): Promise<unknown>;
-  /** One attempt at a write through this node, which must be running. */
-  write(nodeIndex: number): Promise<unknown>;
+/** The completed steps of one system in one round. */
+type Round = Map<string, StepResult>;
+
+const runEtcdScript = (...args: string[]): string => execFileSync(etcdScript, args, { encoding: 'utf8' }).trim();
+const rounded = (value: number): number => (value >= 1_000 ? Math.round(value) : Number(value.toPrecision(3)));
+
+function report(system: string, step: string, result: StepResult): void {
+  if (result.error !== undefined) process.exitCode = 1;
+  const shorten = (_: string, value: unknown): unknown => (typeof value === 'number' ? rounded(value) : value);
+  console.log(JSON.stringify({ system, step, ...result }, shorten));
 }
 
-async function largeKvorum(): Promise<Large> {
-  const { cluster, client } = await startCluster();
-  const ids = cluster.nodes.map(({ id }) => id);
-  const connections = await Promise.all([1, 2, 3, 4].map(() => connectTo(cluster.endpoints)));
-  return {
-    name: 'kvorum',
-    open: loadedFromHere(connections, []),
-    pids: () => ids.map((id) => cluster.pid(id) ?? 0),
-    leader: async () => ids.indexOf(await currentLeader(client)),
-    revision: async () => (await client.getWithRevision('probe')).revision,
-    kill: (nodeIndexes) => Promise.all(nodeIndexes.map((at) => cluster.kill(ids[at] ?? ''))),
-    start: (nodeIndexes) => nodeIndexes.forEach((at) => cluster.start(ids[at] ?? '')),
-    async read(nodeIndex) {
-      const endpoints = cluster.endpoints.slice(nodeIndex, nodeIndex + 1);
-      await using own = await connect({ endpoints, endpointsOnly: true, lazy: true });
-      await own.get('probe', { readFrom: 'nearest', timeoutMs: tryMs });
-    },
-    write: () => client.put('probe', '', { timeoutMs: tryMs }),
-  };
-}
-
-async function largeEtcd(): Promise<Large> {
-  const members = await startEtcdMembers();
-  let { processes } = members;
-  const pids = (): number[] => processes.map(({ pid }) => pid);
-  const status = (nodeIndex: number): Promise<EtcdResponse> =>
-    until(() => requestEtcd(nodeIndex, 'maintenance/status'), 'the status of etcd');
-  return {
-    name: `etcd ${members.version}`,
-    open: (workload) => openEtcdLoad([], workload, keys),
-    pids,
-    async leader() {
-      const responses = await Promise.all(all.map(status));
-      return responses.findIndex(({ header, leader }) => header.member_id === leader);
-    },
-    revision: async () => Number((await status(0)).header.revision),
-    kill(nodeIndexes) {
-      const killed = pids().filter((_, at) => nodeIndexes.includes(at));
-      for (const pid of killed) process.kill(pid, 'SIGKILL');
-      return until(() => killed.every(hasEnded), 'the end of etcd');
-    },
-    start: async (nodeIndexes) => (processes = await members.startAgain(nodeIndexes)),
-    read: (nodeIndex) => requestEtcd(nodeIndex, 'kv/range', { key: btoa('probe') }),
-    write: (nodeIndex) => requestEtcd(nodeIndex, 'kv/put', { key: btoa('probe') }),
-  };
-}
-
-interface EtcdResponse {
-  readonly header: { readonly member_id: string; readonly revision: string };
-  readonly leader?: string;
-}
-
-async function requestEtcd(nodeIndex: number, call: string, request: object = {}): Promise<EtcdResponse> {
-  const options = { method: 'POST', body: JSON.stringify(request), signal: AbortSignal.timeout(tryMs) };
-  const response = await fetch(`http://127.0.0.1:${nodeIndex + 1}2379/v3/${call}`, options);
-  if (!response.ok) throw new Error(await response.text());
-  return (await response.json()) as EtcdResponse;
-}
-
-/** Whether the process has exited. A zombie has. */
-function hasEnded(pid: number): boolean {
+async function runRound(system: string): Promise<Round> {
+  const round: Round = new Map();
+  const options = { ports: await freePorts(12), timeoutMs: 600_000 * timeScale };
+  const cluster =
+    system === 'kvorum'
+      ? new KvorumCluster({ ...options, programDirectory: values.build })
+      : new EtcdCluster({ ...options, programDirectory: runEtcdScript('programs') });
   try {
-    return /^State:\s+Z.*^Threads:\s+1$/ms.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
-  } catch {
-    return true;
+    await cluster.bootstrap();
+    for (const [name, step] of Object.entries(steps)) {
+      if (!chosenSteps.has(name)) continue;
+      const result = await step({ cluster, keys, valueBytes, timeScale }).catch((error: unknown) => ({
+        error: String(error),
+      }));
+      report(system, name, result);
+      if (result.error === undefined) round.set(name, result);
+      else if (name === 'fill') break;
+    }
+  } catch (error) {
+    report(system, 'start', { error: String(error) });
   }
+  await cluster.destroy(cluster.members);
+  await cleanUpAll();
+  return round;
 }
 
-function largestMegabytes(system: Large, field: 'RssAnon' | 'VmRSS'): number {
-  const line = new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm');
-  const sizes = system.pids().map((pid) => line.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
-  return (Math.max(...sizes.map(Number)) * 1_024) / 1e6;
+const countFailures = ({ failures = {} }: StepResult = {}): number =>
+  Object.values(failures).reduce((sum, count) => sum + count, 0);
+
+const figures: Readonly<Record<string, (result: StepResult) => number | undefined>> = {
+  seconds: (result) => result.seconds,
+  'requests/s': (result) => result.perSecond,
+  'p99 ms': (result) => result.p99Ms,
+  'CPU seconds': (result) => result.cpuSeconds,
+  'node peak MiB': (result) => result.nodePeakMiB,
+  'command peak MiB': (result) => result.commandPeakMiB,
+  'disk MiB': (result) => result.diskMiB,
+  'writer puts/s': (result) => result.writer?.perSecond,
+  'writer p99 ms': (result) => result.writer?.p99Ms,
+  'writer max ms': (result) => result.writer?.maxMs,
+  'failed requests': (result) => countFailures(result) + countFailures(result.writer),
+};
+
+function formatMedian(samples: readonly number[]): string {
+  const valid = samples.filter(Number.isFinite);
+  return valid.length === 0 ? '-' : String(rounded(median(valid)));
 }
 
-async function msUntil(attempt: () => Promise<unknown>): Promise<number> {
-  const startedMs = performance.now();
-  await until(() => attempt().then(() => true), 'an answer');
-  return performance.now() - startedMs;
-}
-
-/** Puts per second in the last run. */
-async function putRate(
-  system: Large,
-  shape: Pick<Workload, 'clients' | 'distribution'>,
-  ...runs: Limits[]
-): Promise<number> {
-  const load = system.open({ operation: 'put', valueBytes: 256, ...shape }, keys);
-  let rate = NaN;
-  for (const limits of runs) rate = (await load.run(limits)).operationsPerSecond;
-  load.close();
-  return rate;
-}
-
-async function loadAll(system: Large): Promise<Record<string, number>> {
-  const shape = { clients: 1_000, distribution: 'sequential' } as const;
-  // The etcd load generator is built on first use.
-  await putRate(system, shape, { operationsMax: 1 });
-  const startedMs = performance.now();
-  const reachedMs = async (part: number): Promise<number> => {
-    while ((await system.revision()) < part * keys) await aWhile(100);
-    return performance.now();
-  };
-  const loading = putRate(system, shape, { operationsMax: keys });
-  const [firstEndMs, lastStartMs, rate] = [await reachedMs(0.1), await reachedMs(0.9), await loading];
-  return {
-    'loaded per second': rate,
-    'last tenth, % of the rate of the first': (100 * (firstEndMs - startedMs)) / (performance.now() - lastStartMs),
-    'RssAnon, MB': largestMegabytes(system, 'RssAnon'),
-    'VmRSS, MB': largestMegabytes(system, 'VmRSS'),
-  };
-}
-
-async function oneRound(system: Large): Promise<Record<string, number>> {
-  const stats: Record<string, number> = {};
-  for (const clients of [1_000, 64]) {
-    const rate = await putRate(system, { clients, distribution: 'uniform' }, { seconds: 6 }, { seconds: 4 });
-    stats[`uniform puts per second, ${clients} clients`] = rate;
+function printTable(roundsBySystem: readonly Round[][]): void {
+  const rows = [['step', 'figure', ...systems, ...(systems.length > 1 ? ['ratio', 'rounds'] : [])]];
+  for (const step of Object.keys(steps)) {
+    for (const [figure, pick] of Object.entries(figures)) {
+      const columns = roundsBySystem.map((rounds) =>
+        rounds.map((round) => round.get(step)).map((result) => (result && pick(result)) ?? NaN),
+      );
+      if (!columns.flat().some((value) => value > 0)) continue;
+      const [ours = [], theirs] = columns;
+      const ratios = theirs?.map((value, round) => (ours[round] ?? NaN) / value);
+      const comparison = ratios && [formatMedian(ratios), ratios.map((ratio) => formatMedian([ratio])).join(' ')];
+      rows.push([step, figure, ...columns.map(formatMedian), ...(comparison ?? [])]);
+    }
   }
-  const leader = await system.leader();
-  const killing = system.kill([leader]);
-  stats['leader killed until a write, ms'] = await msUntil(() => system.write((leader + 1) % 3));
-  await killing;
-  await system.start([leader]);
-  stats['one node started until a read, ms'] = await msUntil(() => system.read(leader));
-  await system.kill(all);
-  await system.start(all);
-  stats['all started until a read, ms'] = await msUntil(() => system.read(leader));
-  for (const nodeIndex of all) await msUntil(() => system.read(nodeIndex));
-  return stats;
-}
-
-/** The medians, and the median of the per-pair ratios. */
-function rowsOf(pairs: readonly (readonly Record<string, number>[])[]): string[][] {
-  return Object.keys(pairs[0]?.[0] ?? {}).map((name) => {
-    const [own = [], other = []] = [0, 1].map((side) => pairs.map((pair) => pair[side]?.[name] ?? NaN));
-    const ratio = median(own.map((figure, at) => figure / (other[at] ?? NaN)));
-    return [name, median(own).toFixed(0), median(other).toFixed(0), ratio.toFixed(2)];
-  });
+  console.log(`\n${alignColumns(rows).join('\n')}`);
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
-try {
-  const [kvorum, etcd] = [await largeKvorum(), await largeEtcd()];
-  const loaded = [await loadAll(kvorum), await loadAll(etcd)];
-  const rounds: Record<string, number>[][] = [];
-  while (rounds.length < Number(values.rounds)) rounds.push([await oneRound(kvorum), await oneRound(etcd)]);
-  const head = [`${keys} keys`, kvorum.name, etcd.name, 'ratio'];
-  console.log(alignColumns([head, ...rowsOf([loaded]), ...rowsOf(rounds)], [1, 2, 3]).join('\n'));
-} finally {
-  await cleanUpAll();
-}
+// An empty run compiles the load generator before anything is timed.
+runEtcdScript('large', '-op=none');
+const etcdVersion = systems.includes('etcd') ? `, etcd ${runEtcdScript('version')}` : '';
+console.log(`${keys} keys of ${valueBytes} bytes; ${machineName()}, Node ${process.version}${etcdVersion}`);
+printTable(await alternately(systems, roundCount, runRound));

@@ -1,5 +1,6 @@
 // Describes the machine that a benchmark runs on, and measures how much CPU time its host takes away.
 
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describeMachine } from '../src/cli/bench/report.js';
 
@@ -7,6 +8,11 @@ import { describeMachine } from '../src/cli/bench/report.js';
 export function machineName(): string {
   const machine = describeMachine();
   return `${machine['cores']} cores, ${machine['processor']}`;
+}
+
+/** Restricts this process, and the processes that it starts from now on, to one core. */
+export function pinToCore(core: number): void {
+  execFileSync('taskset', ['-apc', String(core), String(process.pid)]);
 }
 
 /** Returns a function that gives the share of CPU time, from 0 to 1, that was stolen since this call. */

@@ -1,22 +1,18 @@
 // npm run bench:run -- operations: measures the impact of maintenance on a large cluster, on this machine.
 //
-//   npm run bench:run -- operations [join] [replace] [compact] [scrub] [backup] [--keys 1000000]
+//   npm run bench:run -- operations [replace] [compact] [scrub] [--keys 1000000]
 //                               [--writers 64] [--seconds 10]
 //
-// join: how long a new node takes to catch up, and the effect on puts.
 // replace: the longest gap between acknowledged puts while a follower and then the leader are replaced.
 // compact: rewrites all keys and compacts history, until every node has reclaimed 80% of the old versions'
 // space.
-// backup: the duration and cost of a backup, and the time to restore a cluster from it.
 // scrub: the effect on puts while `kvorum scrub` verifies the leader. Puts must keep 90% of their rate.
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { measureMemory } from '../src/cli/bench/processes.js';
 import type { KvorumClient } from '../src/client/index.js';
 import { ChangingCluster, untilVoters } from '../test/e2e/changing-cluster.js';
-import { connectTo, currentLeader, cleanUpAll, runCommand, temporaryDirectory } from '../test/e2e/processes.js';
+import { connectTo, currentLeader, cleanUpAll, runCommand } from '../test/e2e/processes.js';
 import { aWhile, until } from '../test/waiting.js';
 
 const { values, positionals } = parseArgs({
@@ -101,23 +97,6 @@ async function report(bench: Bench, what: string, action: () => Promise<unknown>
   );
 }
 
-/** Waits until the leader would promote the node, which requires it to keep up with current writes. */
-async function untilCaughtUp(client: KvorumClient, name: string): Promise<void> {
-  await until(async () => {
-    const member = (await client.members.list()).find(({ id }) => id === name);
-    return member?.role === 'voter' || member?.trouble.startsWith('has caught up') === true;
-  }, `${name} to catch up`);
-}
-
-async function joinOne(bench: Bench): Promise<void> {
-  await report(bench, 'a new node has everything', async () => {
-    await bench.cluster.join('n4');
-    await untilCaughtUp(bench.client, 'n4');
-  });
-  await bench.cluster.mustChange('remove', 'n4');
-  await bench.cluster.endsByItself('n4');
-}
-
 async function replaceTwo(bench: Bench): Promise<void> {
   const { cluster, client } = bench;
   const replace = async (old: string, name: string): Promise<void> => {
@@ -162,26 +141,6 @@ async function scrubLeader(bench: Bench): Promise<void> {
   });
 }
 
-async function backUp(bench: Bench): Promise<void> {
-  const { cluster } = bench;
-  const file = join(temporaryDirectory(), 'bench.backup');
-  await report(bench, 'a backup is saved', async () => {
-    const environment = { KVORUM_ENDPOINTS: cluster.endpoints.join() };
-    const { code, stderr } = await runCommand(['backup', 'save', file], { environment });
-    if (code !== 0) throw new Error(stderr);
-  });
-  for (const name of [...cluster.seats.keys()]) await cluster.lose(name);
-
-  const clusterFile = join(temporaryDirectory(), 'cluster.json');
-  const address = cluster.newAddress();
-  writeFileSync(clusterFile, JSON.stringify({ members: [{ id: 'r1', address }] }));
-  const startedMs = performance.now();
-  await cluster.start('r1', address, ['--cluster', clusterFile, '--node', 'r1', '--restore', file]);
-  const client = await connectTo([address]);
-  await until(() => client.get(keyOf(0)), 'the first read');
-  console.log(`restored until the first linearizable read: ${secondsSince(startedMs)} s`);
-}
-
 function secondsSince(startedMs: number): string {
   return ((performance.now() - startedMs) / 1_000).toFixed(1);
 }
@@ -197,11 +156,9 @@ async function fill(client: KvorumClient): Promise<void> {
 }
 
 const parts = {
-  join: joinOne,
   replace: replaceTwo,
   compact: compactAll,
   scrub: scrubLeader,
-  backup: backUp,
 } as const;
 const chosen = Object.entries(parts).filter(([name]) => positionals.length === 0 || positionals.includes(name));
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {

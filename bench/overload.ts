@@ -6,7 +6,6 @@
 // The capacity is the rate of callers that each wait for their put. Counting starts once the backlog is a timeout old.
 // `--client` uses the client of another built tree. It needs Linux, two cores and `taskset`.
 
-import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -15,7 +14,7 @@ import type { KvorumClient, KvorumError } from '../src/client/index.js';
 import { cleanUpAll } from '../test/e2e/processes.js';
 import { connectBuild } from './builds.js';
 import { startDistantKvorum } from './distant-systems.js';
-import { machineName } from './machine.js';
+import { machineName, pinToCore } from './machine.js';
 
 const { values } = parseArgs({
   options: {
@@ -77,15 +76,13 @@ async function offer(put: Put, capacity: number, factor: number): Promise<string
   return `${factor} times: ${percent}% of the capacity, no backlog after ${recoveryMs} ms, ${JSON.stringify(outcomes)}`;
 }
 
-const pin = (pid: number, core: number): unknown => execFileSync('taskset', ['-apc', String(core), String(pid)]);
-
 console.log(machineName());
 for (const { limit, bytesPerSecond, valueBytes, callers } of setups) {
   if (!values.limit.split(',').includes(limit)) continue;
   try {
-    pin(process.pid, 0);
+    pinToCore(0);
     const { addresses } = await startDistantKvorum('kvorum', '.', 0, bytesPerSecond);
-    pin(process.pid, 1);
+    pinToCore(1);
     const put = createPut(await connectBuild(values.client, addresses), valueBytes);
     await measureCapacity(put, callers, 2_000);
     const capacity = await measureCapacity(put, callers, 1_000 * seconds);

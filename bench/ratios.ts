@@ -68,18 +68,6 @@ export interface BaselineComparison {
   readonly own: readonly number[];
 }
 
-/**
- * Divides each measurement by the mean of the baseline runs just before and after it, so `earlier` has one more
- * element than `now`. Use it only if a run does not make the next one cheaper or dearer.
- */
-export function compareWithBaseline(earlier: readonly number[], now: readonly number[]): BaselineComparison {
-  const at = (position: number): number => earlier[position] ?? NaN;
-  return {
-    ratios: now.map((cost, i) => (2 * cost) / (at(i) + at(i + 1))),
-    own: earlier.slice(1).map((cost, i) => cost / at(i)),
-  };
-}
-
 /** Divides each measurement by the baseline run with the same number, which has had as many runs to warm up. */
 export function compareRunByRun(earlier: readonly number[], now: readonly number[]): BaselineComparison {
   const at = (position: number): number => earlier[position] ?? NaN;

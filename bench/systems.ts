@@ -68,7 +68,7 @@ export function loadedFromHere(connections: readonly LoadClient[], processes: re
   });
 }
 
-const etcd = fileURLToPath(new URL('./etcd/etcd.sh', import.meta.url));
+export const etcdScript = fileURLToPath(new URL('./etcd/etcd.sh', import.meta.url));
 
 export interface EtcdMembers {
   readonly version: string;
@@ -80,10 +80,10 @@ export interface EtcdMembers {
 /** Starts etcd members on this machine. Throws with installation advice if etcd is missing. */
 export async function startEtcdMembers(): Promise<EtcdMembers> {
   const directory = temporaryDirectory();
-  const version = (await run(etcd, ['version'])).stdout.trim();
-  onCleanup(() => execFileSync(etcd, ['down', directory]));
+  const version = (await run(etcdScript, ['version'])).stdout.trim();
+  onCleanup(() => execFileSync(etcdScript, ['down', directory]));
   const start = async (...args: string[]): Promise<NodeProcess[]> => {
-    const { stdout } = await run(etcd, args);
+    const { stdout } = await run(etcdScript, args);
     return stdout.split('\n', 3).map((pid, at) => ({ id: `n${at + 1}`, pid: Number(pid) }));
   };
   return {
@@ -108,7 +108,7 @@ export function openEtcdLoad(
   keys: number,
   flags: readonly string[] = [],
 ): Load {
-  return openLoadProcess(processes, etcd, ['load', ...etcdFlags(workload, keys), ...flags]);
+  return openLoadProcess(processes, etcdScript, ['load', ...etcdFlags(workload, keys), ...flags]);
 }
 
 /** Starts a load generator that reads the limits of each run from stdin, and prints its results as JSON. */

@@ -4,7 +4,6 @@ import { expect, test } from 'vitest';
 import { drawRatios } from '../../bench/plot.js';
 import {
   compareRunByRun,
-  compareWithBaseline,
   divideEstimates,
   estimateMedian,
   estimateRatioOfSums,
@@ -38,13 +37,6 @@ test('the chart has a dot per pair, further right where kvorum is faster', () =>
   expect(dots).toHaveLength(3);
   expect(dots).toEqual([...dots].sort((a, b) => b - a));
   expect(drawRatios([], 'nothing')).not.toMatch(/NaN|Infinity/);
-});
-
-test('a change is compared with the baseline runs around it, and the baseline with itself', () => {
-  // The machine slows down steadily, and the change costs 10% more.
-  const { ratios, own } = compareWithBaseline([10, 20, 40], [16.5, 33]);
-  expect(ratios).toEqual([1.1, 1.1]);
-  expect(own).toEqual([2, 2]);
 });
 
 test('the interval of the median of 100 samples spans the ranks 40 to 61', () => {

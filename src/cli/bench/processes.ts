@@ -72,7 +72,8 @@ export class CpuMeter {
   }
 }
 
-function readCpuTimes(processes: readonly NodeProcess[]): Map<string, number> {
+/** The CPU time of each process since its start, in microseconds. */
+export function readCpuTimes(processes: readonly NodeProcess[]): Map<string, number> {
   const times = new Map<string, number>();
   for (const { id, pid } of processes) {
     // The second field is the program name in parentheses, and may contain any character. User and system
