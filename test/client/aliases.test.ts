@@ -1,7 +1,8 @@
 // The standard names `permits`, `keepAlive` and `keepLeaseAlive` behave like `places`, `keep` and `keepLease`.
 
 import { expect, test } from 'vitest';
-import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { withCluster } from '../sim/test-cluster-fixture.js';
 
 test('permits and places share one semaphore', () =>
   withCluster(async (kv) => {

@@ -6,14 +6,9 @@ import protobuf from 'protobufjs';
 import * as v from 'valibot';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
-import {
-  ConflictError,
-  KvorumError,
-  type Collection,
-  type CollectionEntry,
-  type Kvorum,
-} from '../../src/client/index.js';
+import { ConflictError, type Collection, type CollectionEntry, type Kvorum } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
+import { errorOf } from '../errors.js';
 
 const User = z.object({ name: z.string(), age: z.int().min(0), tags: z.array(z.string()).default([]) });
 type User = z.output<typeof User>;
@@ -22,17 +17,6 @@ const ada = { name: 'Ada', age: 36, tags: ['author'] };
 
 class Amount {
   readonly cents = 5;
-}
-
-/** The error that a call ends with; fails when there is none. */
-async function errorOf(call: () => unknown): Promise<KvorumError> {
-  try {
-    await call();
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
-  throw new Error('it did not fail');
 }
 
 async function withClient(scenario: (kv: Kvorum) => Promise<void>): Promise<void> {

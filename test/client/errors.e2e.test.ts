@@ -7,23 +7,15 @@ import { inspect } from 'node:util';
 import { WebSocketServer } from 'ws';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ConflictError } from '../../src/client/index.js';
-import { connect, KvorumError, type Entry } from '../../src/client/index.js';
+import { connect, type Entry } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
+import { errorOf } from '../errors.js';
 import { TinyServer } from './tiny-server.js';
 
 const closing: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closing.splice(0)) await close();
 });
-
-async function errorOf(call: Promise<unknown>): Promise<KvorumError> {
-  const error: unknown = await call.then(
-    () => undefined,
-    (reason: unknown) => reason,
-  );
-  if (KvorumError.is(error)) return error;
-  throw new Error(`no KvorumError: ${inspect(error)}`);
-}
 
 async function listen(server: Server): Promise<string> {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -1,7 +1,8 @@
 // `getMany`: several keys at one revision, in one request.
 
 import { expect, test } from 'vitest';
-import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { withCluster } from '../sim/test-cluster-fixture.js';
 
 test('returns the entries in the order of the keys, with one request', () =>
   withCluster(async (kv, cluster) => {

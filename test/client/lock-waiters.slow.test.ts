@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type Lock, type LockOptions } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { errorOf } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
 import { RequestCounts } from './request-counts.js';
 
 const name = 'locks/a';

@@ -5,7 +5,8 @@ import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
 import { WaitQueue } from '../../src/client/recipes/wait-queue.js';
 import { WaitScope } from '../../src/client/wait-scope.js';
-import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 /** Enters the wait queue and takes the lock without waiting. */
 const atOnce = { value: '', contenderSampleSize: 4, awaitLock: () => Promise.resolve() };

@@ -5,7 +5,8 @@ import { expect, test } from 'vitest';
 import type { IncrementResult, Kvorum } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import type { TestCluster } from '../../src/sim/index.js';
-import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 /** Increments from 1 to 2, and retries that write after `meanwhile`. */
 async function countAgain(kv: Kvorum, c: TestCluster, meanwhile?: () => Promise<void>): Promise<IncrementResult> {

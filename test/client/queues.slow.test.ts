@@ -1,7 +1,8 @@
 // Queues and barriers on a cluster in virtual time.
 
 import { describe, expect, test, vi } from 'vitest';
-import { errorOf, nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
 
 describe('a queue', () => {
   test('gives each job to one worker at a time, oldest first', () =>

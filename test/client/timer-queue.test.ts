@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { Timer, TimerQueue } from '../../src/client/engine/timer-queue.js';
-import { VirtualTime } from '../server/snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 test.each([1, 2, 3])('timers that stay set fire on time and in order, and others never (seed %i)', (seed) => {
   const prng = new Prng(seed);

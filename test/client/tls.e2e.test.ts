@@ -9,9 +9,10 @@ import { join } from 'node:path';
 import { createServer, TLSSocket, type TlsOptions as ServerTls } from 'node:tls';
 import { inspect } from 'node:util';
 import { afterAll, afterEach, describe, expect, test, vi } from 'vitest';
-import { connect, KvorumError, type ConnectOptions, type TlsOptions } from '../../src/client/index.js';
+import { connect, type ConnectOptions, type TlsOptions } from '../../src/client/index.js';
 import { CredentialSource, type TlsCredentials } from '../../src/client/links/tls-credentials.js';
 import { caOf, early, expired, foreignLeaf, issued, type TestCa } from '../certificates/helpers.js';
+import { errorOf } from '../errors.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 import { TinyServer } from './tiny-server.js';
 
@@ -54,12 +55,6 @@ async function reasonOf(endpoint: string, options: Partial<ConnectOptions> = {})
     const reason = (error.details['endpoints'] as Record<string, string>)[address];
     return reason === 'no response yet' ? undefined : reason;
   }, `what became of ${endpoint}`);
-}
-
-async function errorOf(call: Promise<unknown>): Promise<KvorumError> {
-  const error: unknown = await call.catch((reason: unknown) => reason);
-  if (KvorumError.is(error)) return error;
-  throw new Error('no KvorumError', { cause: error });
 }
 
 describe('a client with a certificate of the cluster', () => {

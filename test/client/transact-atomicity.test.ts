@@ -5,7 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../src/client/index.js';
 import { ConflictQueues } from '../../src/client/transactions/conflict-queues.js';
 import { transact } from '../../src/client/transactions/transact.js';
-import { errorOf, nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();

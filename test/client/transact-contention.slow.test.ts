@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { Kvorum, TransactionScope } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
 
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));
 const read = async (kv: Kvorum | TransactionScope, key: string): Promise<number> =>

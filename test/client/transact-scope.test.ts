@@ -4,7 +4,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
 import { requireScopeControl } from '../../src/client/transactions/control.js';
-import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { withCluster } from '../sim/test-cluster-fixture.js';
 
 async function stored(kv: Kvorum, prefix = ''): Promise<string[]> {
   const found: string[] = [];

@@ -4,7 +4,8 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { SharedLeases } from '../../src/client/leases/shared-leases.js';
 import { TtlKeys } from '../../src/client/leases/ttl-keys.js';
-import { errorOf, nodes, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { nodes, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();

@@ -2,7 +2,8 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
-import { errorOf, withCluster } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { withCluster } from '../sim/test-cluster-fixture.js';
 import { survivorsOf } from '../survivors.js';
 
 /** Takes batches until one has everything through the revision. */

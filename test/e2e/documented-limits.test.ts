@@ -9,7 +9,8 @@ import type { Kvorum, Transaction, WriteStep } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from '../sim/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -4,22 +4,12 @@ import { setImmediate as settle } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { ResponseBudget, ResponseReservation, type ResponseOwner } from '../../src/gateway/response-budget.js';
+import { ManualTimers } from '../fake-time.js';
 
 /** A budget with two turns. */
 function world() {
-  const timers = new Map<unknown, () => void>();
-  let lastHandle = 0;
-  const budget = new ResponseBudget(
-    {
-      clock: { nowMs: () => 0, wallMs: () => 0 },
-      timers: {
-        set: (_delayMs, run) => (timers.set(++lastHandle, run), lastHandle),
-        clear: (handle) => void timers.delete(handle),
-        defer: (run) => run(),
-      },
-    },
-    32 * mebibyte,
-  );
+  const timers = new ManualTimers();
+  const budget = new ResponseBudget({ clock: { nowMs: () => 0, wallMs: () => 0 }, timers }, 32 * mebibyte);
   const built: string[] = [];
   const start = (name: string, bytes: number, owner: Partial<ResponseOwner> = {}): ResponseReservation => {
     const { signal } = new AbortController();
@@ -57,7 +47,7 @@ test('a connection that does not read soon delays only itself', async () => {
   const reservations = [...'abc'].map((name) => start(name, 4 * mebibyte, { connection }));
   start('other', 4 * mebibyte);
   expect(await takeBuilt()).toEqual(['a', 'b']);
-  for (const run of [...timers.values()]) run();
+  for (const { callback } of timers.pending.splice(0)) callback();
   start('d', mebibyte, { connection });
   expect(await takeBuilt()).toEqual(['other']);
   for (const sent of reservations.slice(0, 2)) sent.release();
@@ -72,7 +62,7 @@ test('responses that each exceed the budget are built one after another', async 
     expect(budget.usedBytes.large).toBeLessThanOrEqual(27 * mebibyte);
     reservation.release();
   }
-  expect([budget.usedBytes, budget.buildCount, timers.size]).toEqual([{ large: 0, small: 0 }, 0, 0]);
+  expect([budget.usedBytes, budget.buildCount, timers.pending.length]).toEqual([{ large: 0, small: 0 }, 0, 0]);
 });
 
 test('small responses need a turn once their share is used up', async () => {
@@ -93,7 +83,7 @@ test('a call that is cancelled or overdue leaves the queue', async () => {
   start('patient', mebibyte);
   expect(await takeBuilt()).toEqual([]);
   controller.abort();
-  [...timers.values()].at(-1)?.();
+  timers.fireNewest();
   expect(await takeBuilt()).toEqual(['cancelled ABORTED', 'late TIMEOUT']);
   first.release();
   expect(await takeBuilt()).toEqual(['patient']);

@@ -8,7 +8,8 @@ import { listEvents, listFollowers } from '../../src/kit/log/inspect.js';
 import { LogKeys } from '../../src/kit/log/layout.js';
 import { trim } from '../../src/kit/log/retention.js';
 import type { TestCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from '../sim/test-cluster-fixture.js';
 import { backupOf, compactAll } from './faults.js';
 import {
   added,

@@ -2,11 +2,11 @@
 // leaving newer state untouched.
 
 import { describe, expect, it } from 'vitest';
-import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';
 import { checkSupportedLevel, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
 import { appliedKey, decodeApplied, encodeApplied } from '../../src/kv/records/schema.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
+import { thrownError } from '../errors.js';
 import { FakeStore } from './fake-store.js';
 import { command, del, expireTables, machineOf, put } from './helpers.js';
 
@@ -53,16 +53,6 @@ class Node {
 
 const raise = (level: number): Command => ({ kind: 'raiseFormat', level });
 const codes = (results: readonly CommandResult[]): string[] => results.map(({ code }) => code);
-
-function errorOf(work: () => unknown): KvorumError {
-  try {
-    work();
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
-  throw new Error('nothing was thrown');
-}
 
 describe('the format level of the state', () => {
   it('starts at the bootstrap entry’s level, in the state hash and in the store', () => {
@@ -195,7 +185,7 @@ describe('older software', () => {
     const node = new Node();
     node.form(2);
     node.write();
-    const error = errorOf(() => new Node(first, node.store));
+    const error = thrownError(() => new Node(first, node.store));
     expect(error.code).toBe('FORMAT');
     expect(error.message).toMatch(/the store has format level 2; .* supports levels up to 1: upgrade this node/);
     expect(error.details).toEqual({ formatLevel: 2, formatLevelMax: 1 });
@@ -206,9 +196,9 @@ describe('older software', () => {
 
   it('stops at an upgrade or bootstrap entry with an unsupported level', () => {
     const node = new Node(first);
-    expect(errorOf(() => node.form(2)).code).toBe('FORMAT');
+    expect(thrownError(() => node.form(2)).code).toBe('FORMAT');
     node.form(1);
-    const error = errorOf(() => node.apply(raise(2)));
+    const error = thrownError(() => node.apply(raise(2)));
     expect(error.code).toBe('FORMAT');
     expect(error.message).toMatch(/the log upgrades to format level 2/);
     expect(node.machine.formatLevel).toBe(1);

@@ -26,6 +26,7 @@ import type { EntryToApply } from '../../src/kv/state-machine.js';
 import { tableKinds } from '../../src/kv/tables/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import { encodeVersion } from '../../src/kv/records/version-record.js';
+import { thrownError } from '../errors.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, bytes, command, del, deleteRange, put, sessionId } from './helpers.js';
@@ -68,16 +69,6 @@ function sampleStore(): FakeStore {
   bench.runAll([deleteRange('c', 'e'), put('d', '9')]);
   bench.write();
   return bench.store;
-}
-
-function errorOf(action: () => unknown): KvorumError {
-  try {
-    action();
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
-  throw new Error('nothing was thrown');
 }
 
 describe('a snapshot', () => {
@@ -225,11 +216,11 @@ describe('the writer rejects', () => {
     const staging = new FakeStore();
     const writer = prepared(staging);
     const records = change(historyOf(sampleStore()));
-    const error = errorOf(() => writer.addHistory(records));
+    const error = thrownError(() => writer.addHistory(records));
     // Nothing has changed, so the correct records are still accepted.
     expect(writer.position).toEqual({ revision: 0, sub: 0 });
     writeTo(staging, writer.addHistory(historyOf(sampleStore())));
-    expect(errorOf(() => writer.addFinalRecord([])).code).toBe('PROTOCOL');
+    expect(thrownError(() => writer.addFinalRecord([])).code).toBe('PROTOCOL');
     writeTo(staging, writer.addTables(tablesOf(sampleStore())));
     writer.addFinalRecord([appliedOf(sampleStore())]);
     return error;
@@ -311,7 +302,7 @@ describe('the writer rejects', () => {
     };
     const refused = (...records: StoreRecord[]): KvorumError => {
       const writer = prepared(new FakeStore());
-      return errorOf(() => writer.addHistory(records));
+      return thrownError(() => writer.addHistory(records));
     };
     // Within one batch, and a tombstone for a missing key.
     expect(refused(record(1, 0), record(2, 0)).message).toMatch(/replaces 0\.0, but .* is 1\.0/);
@@ -324,7 +315,7 @@ describe('the writer rejects', () => {
     const staging = new FakeStore();
     const writer = prepared(staging);
     writeTo(staging, writer.addHistory([record(1, 0), record(2, 1)]));
-    const error = errorOf(() => writer.addHistory([record(3, 1)]));
+    const error = thrownError(() => writer.addHistory([record(3, 1)]));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(/replaces 1\.0, but .* is 2\.0/);
     writer.addHistory([record(3, 2)]);
@@ -343,14 +334,14 @@ describe('the writer rejects', () => {
       compactedRevision: 0,
     };
     const writer = new SnapshotWriter(new FakeStore(), nothing, false, currentFormatSupport, tableKinds);
-    expect(errorOf(() => writer.addTables(sessions.toReversed())).message).toMatch(/is out of order/);
+    expect(thrownError(() => writer.addTables(sessions.toReversed())).message).toMatch(/is out of order/);
     const other = [{ key: 'T/x', value: bytes('') }];
-    expect(errorOf(() => writer.addTables(other)).message).toMatch(/"T\/x" belongs to no table/);
+    expect(thrownError(() => writer.addTables(other)).message).toMatch(/"T\/x" belongs to no table/);
     const damaged = [{ key: sessionKey(sessionId('x')), value: bytes('short') }];
-    expect(errorOf(() => writer.addTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
+    expect(thrownError(() => writer.addTables(damaged)).message).toMatch(/cannot be read: .* only 5 bytes/);
     writer.addTables(sessions);
-    expect(errorOf(() => writer.addTables(sessions)).code).toBe('PROTOCOL');
-    expect(errorOf(() => writer.addHistory(historyOf(source))).message).toMatch(
+    expect(thrownError(() => writer.addTables(sessions)).code).toBe('PROTOCOL');
+    expect(thrownError(() => writer.addHistory(historyOf(source))).message).toMatch(
       /arrived after the table records, but history must come first/,
     );
   });
@@ -370,30 +361,32 @@ describe('the writer rejects', () => {
     const [first, ...others] = tablesOf(source);
     writer.addTables([assertDefined(first, 'a record of a table')]);
     // One table record is still missing.
-    const missing = errorOf(() => writer.addFinalRecord([applied]));
+    const missing = thrownError(() => writer.addFinalRecord([applied]));
     expect(missing.code).toBe('CORRUPT');
     expect(missing.message).toMatch(/revision 13 and table hash [0-9a-f]{16}, but its records have/);
     writer.addTables(others);
     const tooHigh = { key: appliedKey, value: encodeApplied({ ...rest, contentHashHigh, formatLevel: 99 }) };
-    const format = errorOf(() => writer.addFinalRecord([tooHigh]));
+    const format = thrownError(() => writer.addFinalRecord([tooHigh]));
     expect(format.code).toBe('FORMAT');
     expect(format.message).toMatch(/format level 99; .* upgrade this node/);
-    const error = errorOf(() => writer.addFinalRecord([otherHash]));
+    const error = thrownError(() => writer.addFinalRecord([otherHash]));
     const { expected, found } = error.details as { expected: string; found: string };
     expect(error.code).toBe('CORRUPT');
     expect(expected).not.toBe(found);
     expect(error.message).toContain(expected);
     expect(error.message).toContain(found);
-    expect(errorOf(() => writer.addFinalRecord([otherRevision])).message).toMatch(
+    expect(thrownError(() => writer.addFinalRecord([otherRevision])).message).toMatch(
       /declares revision 14 .* have revision 13/,
     );
     for (const records of [[], [applied, applied], history.slice(0, 1)]) {
-      expect(errorOf(() => writer.addFinalRecord(records)).code).toBe('PROTOCOL');
+      expect(thrownError(() => writer.addFinalRecord(records)).code).toBe('PROTOCOL');
     }
     const newer = Uint8Array.from(applied.value);
     newer[3] = 9;
     writeChecksum(Buffer.from(newer.buffer));
-    expect(errorOf(() => writer.addFinalRecord([{ key: appliedKey, value: newer }])).message).toMatch(/newer kvorum/);
+    expect(thrownError(() => writer.addFinalRecord([{ key: appliedKey, value: newer }])).message).toMatch(
+      /newer kvorum/,
+    );
     expect(writer.addFinalRecord([applied]).applied.appliedIndex).toBe(rest.appliedIndex);
   });
 
@@ -420,7 +413,8 @@ describe('the writer rejects', () => {
           continue;
         }
         // Superseded values are not in the content hash. The chunk's hash protects those.
-        if (!isReplaced(key)) expect(errorOf(() => writer.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
+        if (!isReplaced(key))
+          expect(thrownError(() => writer.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
       }
     }
     expect(atOnce).toBeGreaterThan(100);
@@ -437,15 +431,15 @@ describe('a staging store', () => {
   it('is CORRUPT when its last record does not match its recorded position', () => {
     const staging = partOf(sampleStore(), 5);
     staging.records.delete(versionKey(5, 0));
-    expect(errorOf(() => prepared(staging.crash(false))).message).toMatch(
+    expect(thrownError(() => prepared(staging.crash(false))).message).toMatch(
       /refers to position 5\.0, but history ends at 4\.0/,
     );
     const other = partOf(sampleStore(), 5);
     other.records.delete(stagingKey);
-    expect(errorOf(() => prepared(other.crash(false))).code).toBe('CORRUPT');
+    expect(thrownError(() => prepared(other.crash(false))).code).toBe('CORRUPT');
     const damaged = partOf(sampleStore(), 5);
     damaged.records.set(stagingKey, bytes('damaged'));
-    expect(errorOf(() => prepared(damaged.crash(false))).code).toBe('CORRUPT');
+    expect(thrownError(() => prepared(damaged.crash(false))).code).toBe('CORRUPT');
   });
 
   it('holds no sessions and no applied record when a snapshot begins', () => {

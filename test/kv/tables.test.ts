@@ -5,7 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { asBuffer, type ByteString } from '../../src/base/bytes.js';
 import { assertDefined } from '../../src/base/assert.js';
 import type { Hash64 } from '../../src/base/hash.js';
-import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { hasValidChecksum, writeChecksum } from '../../src/kv/records/checksum.js';
@@ -18,6 +17,7 @@ import type { StateMachine } from '../../src/kv/state-machine.js';
 import type { StoreOperation } from '../../src/kv/store.js';
 import { orderedKinds, tableKinds, type TableKinds } from '../../src/kv/tables/index.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from '../../src/kv/tables/table.js';
+import { thrownError } from '../errors.js';
 import { FakeStore } from './fake-store.js';
 import { command, expireTables, machineOf, put } from './helpers.js';
 import { appliedOf, eachChunk, historyOf, readerOf, writeTo } from './snapshot-source.js';
@@ -124,16 +124,6 @@ function open(store: FakeStore, kinds: TableKinds): StateMachine {
   return machine;
 }
 
-function errorOf(work: () => unknown): KvorumError {
-  try {
-    work();
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
-  throw new Error('nothing was thrown');
-}
-
 /** Applies `count` expiry entries, 100 ms apart. */
 function tick(machine: StateMachine, count: number, between: () => void = () => undefined): void {
   for (let i = 0; i < count; i++) {
@@ -227,7 +217,7 @@ describe('a table of the registry', () => {
     const damaged = store.crash(false);
     const lost = [...damaged.records.keys()].find((key) => key.startsWith(prefix));
     damaged.records.delete(assertDefined(lost, 'the record'));
-    const error = errorOf(() => open(damaged, kinds));
+    const error = thrownError(() => open(damaged, kinds));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(/the table hash [0-9a-f]{16}, but the table records hash to/);
     expect(error.details['record']).toBe(appliedKey);
@@ -256,7 +246,7 @@ describe('a table of the registry', () => {
     let first = true;
     eachChunk(source, reader, (records) => {
       for (const { key } of records) directories.push(key.slice(0, 2));
-      if (!first) expect(errorOf(() => taken.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
+      if (!first) expect(thrownError(() => taken.addFinalRecord([appliedOf(source)])).code).toBe('CORRUPT');
       first = false;
       writeTo(staging, taken.addTables(records));
       return true;
@@ -281,11 +271,11 @@ describe('a table of the registry', () => {
       store.drain();
       return assertDefined(writer, 'the writer');
     };
-    const rejection = errorOf(() => writerFor(tableKinds).addTables([record]));
+    const rejection = thrownError(() => writerFor(tableKinds).addTables([record]));
     expect(rejection.code).toBe('PROTOCOL');
     expect(rejection.message).toMatch(/"Q\/000001" belongs to no table that this version knows/);
     const damaged = { ...record, value: new Uint8Array(8) };
-    const error = errorOf(() => writerFor(withTicks().kinds).addTables([damaged]));
+    const error = thrownError(() => writerFor(withTicks().kinds).addTables([damaged]));
     expect(error.message).toMatch(/cannot be read: .* is no tick/);
   });
 

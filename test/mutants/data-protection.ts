@@ -1,16 +1,10 @@
 // Mutants of the store quota, scheduled backups and salvage.
 
-import type { Mutant } from './mutant.js';
+import { mutant, type Mutant, type TestReference } from './mutant.js';
 
-type Killer = readonly [file: string, name: string];
-
-const ofQuota = (name: string): Killer => ['test/server/store-quota.test.ts', name];
-const ofSchedule = (name: string): Killer => ['test/server/scheduled-backups.test.ts', name];
-const ofSalvage = (name: string): Killer => ['test/server/salvage.test.ts', name];
-
-function mutant(id: string, name: string, [file, find, replace]: [string, string, string], killer: Killer): Mutant {
-  return { id, name, edits: [{ file, find, replace }], test: { file: killer[0], name: killer[1] } };
-}
+const ofQuota = (name: string): TestReference => ['test/server/store-quota.test.ts', name];
+const ofSchedule = (name: string): TestReference => ['test/server/scheduled-backups.test.ts', name];
+const ofSalvage = (name: string): TestReference => ['test/server/salvage.test.ts', name];
 
 const directory = 'server/backup/backup-directory.ts';
 const retention = ofSchedule('retention deletes only older backups of the same node and cluster');

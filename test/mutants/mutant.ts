@@ -31,6 +31,19 @@ export interface Mutant {
   readonly test?: KillingTest;
 }
 
+/** The short form of a `KillingTest`. */
+export type TestReference = readonly [file: string, title: string];
+
+/** Builds a mutant that has one edit and is killed by a test. */
+export function mutant(
+  id: string,
+  name: string,
+  [file, find, replace]: readonly [file: string, find: string, replace: string],
+  [testFile, title]: TestReference,
+): Mutant {
+  return { id, name, edits: [{ file, find, replace }], test: { file: testFile, name: title } };
+}
+
 /** The passage is missing or occurs more than once, so the mutant must be updated to match the source. */
 export class StaleMutantError extends Error {
   override readonly name = 'StaleMutantError';
@@ -40,15 +53,15 @@ export class StaleMutantError extends Error {
  * Returns the patched text of each file that the mutant touches, by name. `read` returns the text of a file
  * under `src`. Throws `StaleMutantError`.
  */
-export function applyMutant(mutant: Mutant, read: (file: string) => string): Map<string, string> {
+export function applyMutant({ id, edits }: Mutant, read: (file: string) => string): Map<string, string> {
   const texts = new Map<string, string>();
-  for (const { file, find, replace } of mutant.edits) {
+  for (const { file, find, replace } of edits) {
     const text = texts.get(file) ?? read(file);
     const spans = findPassage(text, find);
     const [span] = spans;
     if (span === undefined || spans.length > 1) {
       throw new StaleMutantError(
-        `${mutant.id}: ${JSON.stringify(find.slice(0, 60))} is in src/${file} ${spans.length} times; update the mutant`,
+        `${id}: ${JSON.stringify(find.slice(0, 60))} is in src/${file} ${spans.length} times; update the mutant`,
       );
     }
     texts.set(file, text.slice(0, span.start) + replace + text.slice(span.end));

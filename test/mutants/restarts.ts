@@ -1,15 +1,11 @@
 // Mutants of what a node must remember across a restart, and of its progress between shortages of descriptors.
 
-import type { KillingTest, Mutant } from './mutant.js';
+import { mutant, type Mutant, type TestReference } from './mutant.js';
 
-const keptLogs = (name: string): KillingTest => ({ file: 'test/storage/leveldb-kept-logs.e2e.test.ts', name });
-const copies = (name: string): KillingTest => ({ file: 'test/server/address-rule.test.ts', name });
-const successors = (name: string): KillingTest => ({ file: 'test/server/other-clusters.test.ts', name });
-const repairs = (name: string): KillingTest => ({ file: 'test/server/pending-repair.test.ts', name });
-
-function mutant(id: string, name: string, [file, find, replace]: [string, string, string], test: KillingTest): Mutant {
-  return { id, name, edits: [{ file, find, replace }], test };
-}
+const keptLogs = (name: string): TestReference => ['test/storage/leveldb-kept-logs.e2e.test.ts', name];
+const copies = (name: string): TestReference => ['test/server/address-rule.test.ts', name];
+const successors = (name: string): TestReference => ['test/server/other-clusters.test.ts', name];
+const repairs = (name: string): TestReference => ['test/server/pending-repair.test.ts', name];
 
 export const restartMutants: readonly Mutant[] = [
   mutant(

@@ -1,6 +1,6 @@
 // Mutants of corruption detection, space reclamation and data directory protection.
 
-import type { Mutant } from './mutant.js';
+import { mutant, type Mutant } from './mutant.js';
 
 const blocks = 'test/storage/leveldb-blocks.test.ts';
 const gate = 'storage/leveldb/compaction-gate.ts';
@@ -9,15 +9,6 @@ const gateTest = 'test/storage/leveldb-compaction-gate.test.ts';
 const reclaimTest = 'test/storage/leveldb-reclaim.test.ts';
 const merger = 'storage/leveldb/overlap-merger.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
-
-function mutant(
-  id: string,
-  name: string,
-  [file, find, replace]: [string, string, string],
-  test: [string, string],
-): Mutant {
-  return { id, name, edits: [{ file, find, replace }], test: { file: test[0], name: test[1] } };
-}
 
 export const scrubMutants: readonly Mutant[] = [
   mutant(

@@ -1,95 +1,109 @@
 // Mutants of the rules that let every task end or show why it does not.
 
-import type { Mutant } from './mutant.js';
-
-/** `title` is the end of the title of a test in `file`, and `source` a file in src/kit/task. */
-function mutant(
-  [id, name]: [string, string],
-  [file, title]: [string, string],
-  [source, find, replace]: [string, string, string],
-): Mutant {
-  const test = { file: `test/kit/task/${file}.test.ts`, name: title };
-  return { id, name, edits: [{ file: `kit/task/${source}.ts`, find, replace }], test };
-}
+import { mutant, type Mutant } from './mutant.js';
 
 const ruleMutants: readonly Mutant[] = [
   mutant(
-    ['TO1', 'cancel leaves the descendants to the worker of the parent'],
-    ['operators.slow', 'reaches all descendants before it returns, without any worker'],
+    'TO1',
+    'cancel leaves the descendants to the worker of the parent',
     [
-      'cancel',
+      'kit/task/cancel.ts',
       'if (!isCancelled || childGroups.length === 0) return isCancelled;',
       'if (!isCancelled || childGroups.length >= 0) return isCancelled;',
     ],
+    ['test/kit/task/operators.slow.test.ts', 'reaches all descendants before it returns, without any worker'],
   ),
   mutant(
-    ['TO2', 'a parent behind a dead child looks healthy'],
-    ['operators.slow', 'names the dead letter that holds the key of its other children'],
-    ['blockers', "if (state === 'dead') return 'dead';", ''],
+    'TO2',
+    'a parent behind a dead child looks healthy',
+    ['kit/task/blockers.ts', "if (state === 'dead') return 'dead';", ''],
+    ['test/kit/task/operators.slow.test.ts', 'names the dead letter that holds the key of its other children'],
   ),
   mutant(
-    ['TO3', 'an overdue handler does not count towards running'],
-    ['limits.slow', 'an overdue handler counts as running until it returns'],
-    ['claim-limiter', 'runningMax - claimedCount - overdueCount', 'runningMax - claimedCount'],
+    'TO3',
+    'an overdue handler does not count towards running',
+    ['kit/task/claim-limiter.ts', 'runningMax - claimedCount - overdueCount', 'runningMax - claimedCount'],
+    ['test/kit/task/limits.slow.test.ts', 'an overdue handler counts as running until it returns'],
   ),
   mutant(
-    ['TO4', 'a discard does not compare the journal that it has read'],
-    ['operators.slow', 'notices a first step that is recorded while it plans'],
-    ['discard', '[...end.compare, isJournalUnchanged]', 'end.compare'],
+    'TO4',
+    'a discard does not compare the journal that it has read',
+    ['kit/task/discard.ts', '[...end.compare, isJournalUnchanged]', 'end.compare'],
+    ['test/kit/task/operators.slow.test.ts', 'notices a first step that is recorded while it plans'],
   ),
   mutant(
-    ['TO5', 'a late message is received'],
-    ['messages.slow', 'that is sent late is treated as such, however late a worker reads it'],
-    ['messages', 'note === undefined || note.sentMs <= deadlineMs', 'true'],
+    'TO5',
+    'a late message is received',
+    ['kit/task/messages.ts', 'note === undefined || note.sentMs <= deadlineMs', 'true'],
+    ['test/kit/task/messages.slow.test.ts', 'that is sent late is treated as such, however late a worker reads it'],
   ),
   mutant(
-    ['TO6', 'the end of a task deletes its unreceived messages'],
-    ['messages.slow', 'that is never received is shown once the task has succeeded'],
-    ['mailbox', '{ transaction: { compare, success:', '{ transaction: { compare: [], success:'],
+    'TO6',
+    'the end of a task deletes its unreceived messages',
+    ['kit/task/mailbox.ts', '{ transaction: { compare, success:', '{ transaction: { compare: [], success:'],
+    ['test/kit/task/messages.slow.test.ts', 'that is never received is shown once the task has succeeded'],
   ),
   mutant(
-    ['TO7', 'a retry starts the children of a failed step again'],
-    ['messages.slow', 'again only on request (after an undone step: false)'],
+    'TO7',
+    'a retry starts the children of a failed step again',
     [
-      'children',
+      'kit/task/children.ts',
       'const wait = claim.journal.interruptedWaitAt(stepIndex);',
       'const wait = claim.journal.unfinishedWaitAt(stepIndex);',
     ],
+    ['test/kit/task/messages.slow.test.ts', 'again only on request (after an undone step: false)'],
   ),
   mutant(
-    ['TO8', 'a schedule follows the clock back to times that have fired'],
-    ['schedules', 'from a clock that was behind, and fires no time twice'],
-    ['fired-times', 'interval === undefined ? timeMs : nextUnfiredMs(fired, timing, interval[1])', 'timeMs'],
+    'TO8',
+    'a schedule follows the clock back to times that have fired',
+    [
+      'kit/task/fired-times.ts',
+      'interval === undefined ? timeMs : nextUnfiredMs(fired, timing, interval[1])',
+      'timeMs',
+    ],
+    ['test/kit/task/schedules.test.ts', 'from a clock that was behind, and fires no time twice'],
   ),
   mutant(
-    ['TO9', 'a child may take the key of an ancestor'],
-    ['operators.slow', 'an ancestor in another queue'],
-    ['key-cycles', 'if (parent !== undefined) pending.push(parent);', ''],
+    'TO9',
+    'a child may take the key of an ancestor',
+    ['kit/task/key-cycles.ts', 'if (parent !== undefined) pending.push(parent);', ''],
+    ['test/kit/task/operators.slow.test.ts', 'an ancestor in another queue'],
   ),
   mutant(
-    ['TO10', 'a claim that only checks its task uses up a start'],
-    ['limits.slow', 'the check of a waiting parent uses up no start and does not call its handler'],
-    ['execution', 'claim.wasOnlyChecked = isSuspended;', ''],
+    'TO10',
+    'a claim that only checks its task uses up a start',
+    ['kit/task/execution.ts', 'claim.wasOnlyChecked = isSuspended;', ''],
+    [
+      'test/kit/task/limits.slow.test.ts',
+      'the check of a waiting parent uses up no start and does not call its handler',
+    ],
   ),
   mutant(
-    ['TO11', 'a claim misses the request of an interrupted cancel'],
-    ['operators.slow', 'that is interrupted after its first commit still keeps a child from beginning'],
-    ['state-change', "state === 'running' || isCancelled", "state === 'running'"],
+    'TO11',
+    'a claim misses the request of an interrupted cancel',
+    ['kit/task/state-change.ts', "state === 'running' || isCancelled", "state === 'running'"],
+    [
+      'test/kit/task/operators.slow.test.ts',
+      'that is interrupted after its first commit still keeps a child from beginning',
+    ],
   ),
   mutant(
-    ['TO12', 'cancel does not look below a dead child'],
-    ['operators.slow', 'below a dead child'],
-    ['cancel', 'isOpen(child) || isDeadSaga(child)', 'isOpen(child)'],
+    'TO12',
+    'cancel does not look below a dead child',
+    ['kit/task/cancel.ts', 'isOpen(child) || isDeadSaga(child)', 'isOpen(child)'],
+    ['test/kit/task/operators.slow.test.ts', 'below a dead child'],
   ),
   mutant(
-    ['TO13', 'a temporary failure of a handler is remembered as a mismatch'],
-    ['deployments.slow', 'recovers on the same worker from a temporary failure before its steps'],
-    ['known-mismatches', 'if (isTemporary || ', 'if ('],
+    'TO13',
+    'a temporary failure of a handler is remembered as a mismatch',
+    ['kit/task/known-mismatches.ts', 'if (isTemporary || ', 'if ('],
+    ['test/kit/task/deployments.slow.test.ts', 'recovers on the same worker from a temporary failure before its steps'],
   ),
   mutant(
-    ['TO14', 'a corrected clock moves a sleep until a date'],
-    ['schedules', 'sleeps until a date while the clock is ahead ends at the right time'],
-    ['waits', "typeof duration === 'number' ? { sinceMs", 'duration !== undefined ? { sinceMs'],
+    'TO14',
+    'a corrected clock moves a sleep until a date',
+    ['kit/task/waits.ts', "typeof duration === 'number' ? { sinceMs", 'duration !== undefined ? { sinceMs'],
+    ['test/kit/task/schedules.test.ts', 'sleeps until a date while the clock is ahead ends at the right time'],
   ),
 ];
 

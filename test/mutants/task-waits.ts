@@ -1,104 +1,124 @@
 // Mutants of the rules that keep a waiting task from missing its wake-up, and a queue within its limits.
 
-import type { Mutant } from './mutant.js';
-
-/** `title` is the end of the title of a test in `file`, and `source` a file in src/kit/task. */
-function mutant(
-  [id, name]: [string, string],
-  title: string,
-  [source, find, replace]: [string, string, string],
-  file = 'waiting.slow',
-): Mutant {
-  const test = { file: `test/kit/task/${file}.test.ts`, name: title };
-  return { id, name, edits: [{ file: `kit/task/${source}.ts`, find, replace }], test };
-}
+import { mutant, type Mutant } from './mutant.js';
 
 export const taskWaitMutants: readonly Mutant[] = [
-  mutant(['WT1', 'a suspension does not compare the mailbox'], 'that overtakes a suspension is received', [
-    'waits',
-    'dueMs: wait.untilMs, compare, error }',
-    'dueMs: wait.untilMs, error }',
-  ]),
-  mutant(['WT2', 'a timeout does not compare the mailbox'], 'that overtakes a timeout is received', [
-    'waits',
-    'undefined, { compare, success: [] })',
-    'undefined)',
-  ]),
-  mutant(['WT3', 'a send does not compare the record'], 'that is overtaken by the suspension wakes the task', [
-    'send',
-    '{ key: recordEntry.keyText, modRevision: recordEntry.modRevision },',
-    '',
-  ]),
   mutant(
-    ['WT4', 'a send wakes a task that is already ready'],
-    'that is overtaken by another one does not make the task ready twice',
-    ['send', 'compare: [{ key, modRevision }], success', 'compare: [], success'],
+    'WT1',
+    'a suspension does not compare the mailbox',
+    ['kit/task/waits.ts', 'dueMs: wait.untilMs, compare, error }', 'dueMs: wait.untilMs, error }'],
+    ['test/kit/task/waiting.slow.test.ts', 'that overtakes a suspension is received'],
   ),
   mutant(
-    ['WT5', 'a send does not compare the id of its message'],
-    'that is overtaken by its own repeat is stored once',
-    ['send', '{ key: mailbox.messageIdKey(message.id), exists: false },', ''],
+    'WT2',
+    'a timeout does not compare the mailbox',
+    ['kit/task/waits.ts', 'undefined, { compare, success: [] })', 'undefined)'],
+    ['test/kit/task/waiting.slow.test.ts', 'that overtakes a timeout is received'],
   ),
   mutant(
-    ['WT6', 'concurrent sends overfill a mailbox'],
-    'is refused by a full mailbox, also among concurrent senders',
-    ['send', '(sentCountEntry?.version ?? 0) + freeMessageSlots', '1_000_000'],
+    'WT3',
+    'a send does not compare the record',
+    ['kit/task/send.ts', '{ key: recordEntry.keyText, modRevision: recordEntry.modRevision },', ''],
+    ['test/kit/task/waiting.slow.test.ts', 'that is overtaken by the suspension wakes the task'],
   ),
   mutant(
-    ['WT7', 'a suspension ignores a request to cancel'],
-    'does not begin after a cancellation that the worker has not seen',
-    ['claim', 'noPayload, undefined, move)', 'noPayload, undefined, move, false)'],
+    'WT4',
+    'a send wakes a task that is already ready',
+    ['kit/task/send.ts', 'compare: [{ key, modRevision }], success', 'compare: [], success'],
+    ['test/kit/task/waiting.slow.test.ts', 'that is overtaken by another one does not make the task ready twice'],
   ),
   mutant(
-    ['WT8', 'a parent suspends although its last child has ended'],
-    'that end just before their parent suspends again are noticed',
+    'WT5',
+    'a send does not compare the id of its message',
+    ['kit/task/send.ts', '{ key: mailbox.messageIdKey(message.id), exists: false },', ''],
+    ['test/kit/task/waiting.slow.test.ts', 'that is overtaken by its own repeat is stored once'],
+  ),
+  mutant(
+    'WT6',
+    'concurrent sends overfill a mailbox',
+    ['kit/task/send.ts', '(sentCountEntry?.version ?? 0) + freeMessageSlots', '1_000_000'],
+    ['test/kit/task/waiting.slow.test.ts', 'is refused by a full mailbox, also among concurrent senders'],
+  ),
+  mutant(
+    'WT7',
+    'a suspension ignores a request to cancel',
+    ['kit/task/claim.ts', 'noPayload, undefined, move)', 'noPayload, undefined, move, false)'],
+    ['test/kit/task/waiting.slow.test.ts', 'does not begin after a cancellation that the worker has not seen'],
+  ),
+  mutant(
+    'WT8',
+    'a parent suspends although its last child has ended',
     [
-      'children',
+      'kit/task/children.ts',
       "starts === undefined ? [{ key: mailbox.openChildrenKey, value: { '!=': '0' } }] : []",
       '[] as never[]',
     ],
+    ['test/kit/task/waiting.slow.test.ts', 'that end just before their parent suspends again are noticed'],
   ),
   mutant(
-    ['WT9', 'a child wakes its parent from a key that the parent has left'],
-    'wake a parent that has suspended again since they read its state',
-    ['child-report', 'compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],', 'compare: [],'],
-  ),
-  mutant(['WT10', 'a child wakes a parent that is already ready'], 'do not make a parent ready twice', [
-    'child-report',
-    '{ key, value: queueEntryJson },',
-    '',
-  ]),
-  mutant(['WT11', 'a child that ends twice counts twice'], 'that die, are retried and end again count once', [
-    'child-report',
-    'compare: [{ key, exists: false }],',
-    'compare: [],',
-  ]),
-  mutant(
-    ['WT12', 'a parent is undone while its children run'],
-    'are cancelled with their parent, which is undone only after they have ended',
-    ['execution', 'await cancelChildren(this.#host.queue, claim);', ''],
-  ),
-  mutant(['WT13', 'an early wake-up begins a sleep anew'], 'keeps its deadline when it is woken early', [
-    'waits',
-    'untilMs = deadline(sinceMs) } = claim.journal.unfinishedWaitAt(stepIndex) ?? (earlier?.kind === kind ? earlier : {});',
-    'untilMs = deadline(sinceMs) } = {} as Partial<TaskWait>;',
-  ]),
-  mutant(
-    ['WT14', 'a waiting task has no envelope'],
-    'its children intact, and its cancel reaches the parent',
-    ['steps', 'await claim.ensureEnvelope();', ''],
-    'releases.e2e',
+    'WT9',
+    'a child wakes its parent from a key that the parent has left',
+    [
+      'kit/task/child-report.ts',
+      'compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],',
+      'compare: [],',
+    ],
+    ['test/kit/task/waiting.slow.test.ts', 'wake a parent that has suspended again since they read its state'],
   ),
   mutant(
-    ['WT15', 'a limited claim does not compare the gate'],
-    'a claim fails if another worker has taken the last slot since its count',
-    ['claim-limiter', '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]', '[limits]'],
-    'limits.slow',
+    'WT10',
+    'a child wakes a parent that is already ready',
+    ['kit/task/child-report.ts', '{ key, value: queueEntryJson },', ''],
+    ['test/kit/task/waiting.slow.test.ts', 'do not make a parent ready twice'],
   ),
   mutant(
-    ['WT16', 'a claim does not compare the limits'],
-    'a pause holds for a worker that has not seen it yet, and outlasts new limits',
-    ['claim-limiter', 'return { compare: [limits], success: [] };', 'return { compare: [], success: [] };'],
-    'limits.slow',
+    'WT11',
+    'a child that ends twice counts twice',
+    ['kit/task/child-report.ts', 'compare: [{ key, exists: false }],', 'compare: [],'],
+    ['test/kit/task/waiting.slow.test.ts', 'that die, are retried and end again count once'],
+  ),
+  mutant(
+    'WT12',
+    'a parent is undone while its children run',
+    ['kit/task/execution.ts', 'await cancelChildren(this.#host.queue, claim);', ''],
+    [
+      'test/kit/task/waiting.slow.test.ts',
+      'are cancelled with their parent, which is undone only after they have ended',
+    ],
+  ),
+  mutant(
+    'WT13',
+    'an early wake-up begins a sleep anew',
+    [
+      'kit/task/waits.ts',
+      'untilMs = deadline(sinceMs) } = claim.journal.unfinishedWaitAt(stepIndex) ?? (earlier?.kind === kind ? earlier : {});',
+      'untilMs = deadline(sinceMs) } = {} as Partial<TaskWait>;',
+    ],
+    ['test/kit/task/waiting.slow.test.ts', 'keeps its deadline when it is woken early'],
+  ),
+  mutant(
+    'WT14',
+    'a waiting task has no envelope',
+    ['kit/task/steps.ts', 'await claim.ensureEnvelope();', ''],
+    ['test/kit/task/releases.e2e.test.ts', 'its children intact, and its cancel reaches the parent'],
+  ),
+  mutant(
+    'WT15',
+    'a limited claim does not compare the gate',
+    [
+      'kit/task/claim-limiter.ts',
+      '[limits, { key: layout.claimGateKey, modRevision: permit.claimGateKeyRevision }]',
+      '[limits]',
+    ],
+    ['test/kit/task/limits.slow.test.ts', 'a claim fails if another worker has taken the last slot since its count'],
+  ),
+  mutant(
+    'WT16',
+    'a claim does not compare the limits',
+    ['kit/task/claim-limiter.ts', 'return { compare: [limits], success: [] };', 'return { compare: [], success: [] };'],
+    [
+      'test/kit/task/limits.slow.test.ts',
+      'a pause holds for a worker that has not seen it yet, and outlasts new limits',
+    ],
   ),
 ];

@@ -1,19 +1,10 @@
 // Mutants of the windows that keep snapshots, streams and mirrors moving over a long link.
 
-import type { Mutant } from './mutant.js';
+import { mutant, type Mutant } from './mutant.js';
 
 const windows = 'test/server/snapshot-windows.test.ts';
 const peers = 'test/server/peers.test.ts';
 const mirror = 'test/cli/mirror-pipeline.slow.test.ts';
-
-function mutant(
-  id: string,
-  name: string,
-  [file, find, replace]: [string, string, string],
-  test: [string, string],
-): Mutant {
-  return { id, name, edits: [{ file, find, replace }], test: { file: test[0], name: test[1] } };
-}
 
 export const transferWindowMutants: readonly Mutant[] = [
   mutant(

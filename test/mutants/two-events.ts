@@ -1,20 +1,11 @@
 // Mutants of the rules for copied data directories, restored clusters, name look-ups and postponed repairs.
 
-import type { Mutant } from './mutant.js';
+import { mutant, type Mutant } from './mutant.js';
 
 const addresses = 'test/server/address-rule.test.ts';
 const clusters = 'test/server/other-clusters.test.ts';
 const lookups = 'test/base/host-lookup.test.ts';
 const repairs = 'test/server/pending-repair.test.ts';
-
-function mutant(
-  id: string,
-  name: string,
-  [file, find, replace]: [string, string, string],
-  test: [string, string],
-): Mutant {
-  return { id, name, edits: [{ file, find, replace }], test: { file: test[0], name: test[1] } };
-}
 
 export const twoEventMutants: readonly Mutant[] = [
   mutant(

@@ -15,6 +15,7 @@ import { startServer, type RunningServer } from '../../src/embedded/index.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
 import { caOf, issued } from '../certificates/helpers.js';
+import { ManualTimers } from '../fake-time.js';
 import { freePorts } from '../ports.js';
 import { waitTimeoutMs, until } from '../waiting.js';
 
@@ -77,11 +78,11 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
   table.grant(9, 1_000, 0, undefined, true);
   const requested: string[] = [];
   const reported: NodeEvent[] = [];
-  let poll = (): void => undefined;
+  const timers = new ManualTimers();
   const stateMachine = { formatLevel: level, appliedTerm: 3, clusterTimeMs: 5 };
   const leases = new AnonymousLeaseRevoker({
     entropy: systemEntropy,
-    timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
+    timers,
     report: (event: NodeEvent) => void reported.push(event),
     disk: new NodeDisk(directory),
     node: {
@@ -97,7 +98,7 @@ function bench(directory: string, allowsAnonymous: boolean, facts: { level?: num
     },
     allowsAnonymous,
   } as unknown as AnonymousLeaseRevokerOptions);
-  return { reported, requested, table, poll: () => poll(), leases };
+  return { reported, requested, table, poll: () => timers.fireNewest(), leases };
 }
 
 test('the log warns in advance, and the leases are revoked once', () => {

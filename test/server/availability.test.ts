@@ -8,7 +8,8 @@ import type { KvorumClient } from '../../src/client/index.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import type { Machine } from '../../src/sim/world/machine/machine.js';
-import { errorOf, watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from '../sim/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -6,8 +6,8 @@ import { backupPeriod } from '../../src/server/backup/periods.js';
 import type { StreamSink, StreamSource } from '../../src/server/api/streams.js';
 import { encodeBackupRequest } from '../../src/wire/clients/backups.js';
 import { partsOf, versionsIn } from '../backup/samples.js';
+import { VirtualTime } from '../fake-time.js';
 import { Bench, put } from '../kv/helpers.js';
-import { VirtualTime } from './snapshot-world.js';
 
 /** A reader that pulls frames on demand. */
 class Reader implements StreamSink {

@@ -21,6 +21,7 @@ import { systemClock } from '../../src/server/platform.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { caOf, issued } from '../certificates/helpers.js';
 import { makeCa } from '../certificates/pki.js';
+import { ManualTimers } from '../fake-time.js';
 
 const dayMs = 86_400_000;
 const directories: string[] = [];
@@ -60,13 +61,13 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   const tls: TlsConfig = { cluster: 'shop', folder: certs, clients: 'required', names: new Map() };
   const load = (): ReturnType<typeof loadTlsPolicy> => loadTlsPolicy(tls, 'n1', Date.now(), undefined);
   const reported: NodeEvent['kind'][] = [];
-  let poll = (): void => undefined;
+  const timers = new ManualTimers();
   let used = 0;
   let wallMs = Date.now();
   const denied: string[] = [];
   const options = {
     clock: { ...systemClock, wallMs: () => wallMs },
-    timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
+    timers,
     report: ({ kind }: NodeEvent) => void reported.push(kind),
     load,
     loadDenyList: () => loadDenyList(tls, 'n1'),
@@ -82,9 +83,9 @@ function watched(meanwhile = (_certs: string): void => undefined): {
   expect(own.warnings).toBe('');
   const leave = (days: number): void => {
     wallMs += own.remainingValidityMs - days * dayMs;
-    poll();
+    timers.fireNewest();
   };
-  return { leave, certs, reported, used: () => used, denied, poll: () => poll(), own };
+  return { leave, certs, reported, used: () => used, denied, poll: () => timers.fireNewest(), own };
 }
 
 test('inaccessible files change nothing, and are reported once', () => {

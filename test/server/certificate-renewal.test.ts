@@ -16,6 +16,7 @@ import { CertificateReloader } from '../../src/server/tls/cert-reloader.js';
 import { systemClock } from '../../src/server/platform.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { makeCa, makeNode, makeUser, pemOf, usage, type Issued } from '../certificates/pki.js';
+import { ManualTimers } from '../fake-time.js';
 
 const dayMs = 86_400_000;
 const startMs = Date.now();
@@ -52,10 +53,10 @@ interface Watched {
 function watch(tls: TlsConfig): Watched {
   const [events, used]: [NodeEvent[], TlsPolicy[]] = [[], []];
   let nowMs = startMs;
-  let poll = (): void => undefined;
+  const timers = new ManualTimers();
   const options = {
     clock: { ...systemClock, wallMs: () => nowMs },
-    timers: { set: (_delayMs: number, callback: () => void) => (poll = callback), clear: () => undefined },
+    timers,
     report: (event: NodeEvent) => events.push(event),
     load: () => load(tls, nowMs),
     loadDenyList: () => loadDenyList(tls, 'n1'),
@@ -65,7 +66,7 @@ function watch(tls: TlsConfig): Watched {
   const own = new CertificateReloader(options as never, load(tls), options.filesVersion());
   const pollAt = (elapsedMs: number): void => {
     nowMs = startMs + elapsedMs;
-    poll();
+    timers.fireNewest();
   };
   return { own, events, used, pollAt };
 }

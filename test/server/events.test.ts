@@ -9,7 +9,7 @@ import { raftSettings } from '../../src/raft/config.js';
 import type { NodeEventByKind } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { nodeEventKinds, type UnauthenticatedEventKind } from '../../src/server/observability/log-messages.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
 

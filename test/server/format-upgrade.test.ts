@@ -15,9 +15,9 @@ import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import type { LoopInput } from '../../src/server/replica/loop.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
+import { VirtualTime } from '../fake-time.js';
 import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
-import { VirtualTime } from './snapshot-world.js';
 
 const newer: FormatSupport = { ...currentFormatSupport, formatLevelMax: 3 };
 const times = { clusterTimeMs: 5, wallTimeMs: 6 };

@@ -2,22 +2,18 @@
 
 import { expect, test } from 'vitest';
 import { StoreWriter } from '../../src/server/replica/store-writer.js';
+import { ManualTimers } from '../fake-time.js';
 import { Bench, put } from '../kv/helpers.js';
 
 /** Each GC batch takes 100 ms. */
 function pacedWriter() {
   const bench = new Bench();
   const { store, machine: stateMachine } = bench;
-  const timers: { delayMs: number; callback: () => void }[] = [];
+  const timers = new ManualTimers();
   let nowMs = 0;
   const env = {
     clock: { nowMs: () => nowMs, wallMs: () => 0 },
-    timers: {
-      set: (delayMs: number, callback: () => void) => timers.push({ delayMs, callback }),
-      clear: () => undefined,
-      defer: (run: () => void) => run(),
-      atTickEnd: (run: () => void) => run(),
-    },
+    timers,
   };
   const config = { store: { groupBytesMax: 1, groupIntervalMs: 100, cacheBytesMax: 1 } };
   const writer = new StoreWriter(
@@ -40,11 +36,11 @@ function pacedWriter() {
     },
     /** Runs one GC batch, and returns the pause that follows it. */
     remove() {
-      timers.shift()?.callback();
+      timers.fireOldest();
       writer.runMaintenance();
       nowMs += 100;
       store.drain();
-      return timers[0]?.delayMs;
+      return timers.pending[0]?.delayMs;
     },
   };
 }

@@ -28,8 +28,9 @@ import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { encodeMembers, initialMembers } from '../../src/wire/commands/members.js';
 import { findOpenStore } from '../../src/server/lifecycle/state.js';
 import { command, put } from '../kv/helpers.js';
+import { MemoryStores } from './memory-stores.js';
 import { FakeCaller } from './websocket-world.js';
-import { appliedAt, MemoryStores, StorageBench } from './storage-world.js';
+import { appliedAt, StorageBench } from './storage-world.js';
 
 /** Stores whose list and open operations the test can delay. */
 class HeldStores extends MemoryStores {

@@ -12,10 +12,10 @@ import { backupTopic, encodeBackupRequest } from '../../src/wire/clients/backups
 import type { OpenStream } from '../../src/wire/clients/requests.js';
 import { watchTopic } from '../../src/wire/clients/watches.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
+import { VirtualTime } from '../fake-time.js';
 import { command, put } from '../kv/helpers.js';
 import { planWith } from '../sim/regressions.js';
 import { FakeCaller } from './websocket-world.js';
-import { VirtualTime } from './snapshot-world.js';
 
 class Reader extends FakeCaller implements StreamCaller {
   readonly frames: (StreamData | StreamEnd)[] = [];

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { LogFields } from '../../src/base/env.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 function fieldsOf(event: NodeEvent): LogFields[] {
   const lines: LogFields[] = [];

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { LogSink, logBufferBytesMax, type LogOutput } from '../../src/server/observability/log-sink.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 type Done = Parameters<LogOutput['write']>[1];
 

@@ -7,7 +7,7 @@ import type { Message } from '../../src/raft/messages.js';
 import { Raft } from '../../src/raft/raft.js';
 import { RaftLoop, type RaftOutputHandler } from '../../src/server/replica/loop.js';
 import type { Wal } from '../../src/storage/wal/wal.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 /** Member n2 of three in term 1. The test decides when a WAL write is durable. */
 class Follower {

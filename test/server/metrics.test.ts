@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { VirtualTime } from '../fake-time.js';
 import { lintMetrics } from './metrics-lint.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { certificateFingerprint } from '../../src/certificates/verify.js';
@@ -17,7 +18,6 @@ import { DurationHistogram } from '../../src/base/histogram.js';
 import type { ServerNode } from '../../src/server/node.js';
 import { reportCatchingUp } from '../../src/server/snapshots/stats.js';
 import { caOf, issued, validity } from '../certificates/helpers.js';
-import { VirtualTime } from './snapshot-world.js';
 
 /** The metrics of a node built from the given parts. */
 function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?: Listeners): Metrics {

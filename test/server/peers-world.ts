@@ -19,7 +19,7 @@ import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.j
 import type { PeerBootstrap, PeerFrame, PeerHello, PeerRejection } from '../../src/wire/peers/frames.js';
 import type { SnapshotCursor, SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 import { localVersions } from '../../src/wire/versions.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 export const cursor: SnapshotCursor = { kind: 'snapshotCursor', sendingId: 7, revision: 5, sub: 1 };
 export const secret = new ClusterSecret(new Uint8Array(32).fill(9));
 export const bootstrap = {

@@ -1,28 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import { ReadBarrier, type ReadBarrierContext } from '../../src/server/replica/read-barrier.js';
 import { Readiness, type ReadinessContext } from '../../src/server/replica/readiness.js';
+import { VirtualTime } from '../fake-time.js';
 
 const windowMs = 2_000;
 
 /** The readiness check of a member whose ReadIndex rounds the test completes. */
 function world() {
-  const state = { now: 10_000, leaderId: 'n1' as string | undefined, commitIndex: 5, appliedIndex: 5 };
+  const state = { leaderId: 'n1' as string | undefined, commitIndex: 5, appliedIndex: 5 };
   const requested: number[] = [];
-  const timers = new Set<{ readonly dueMs: number; readonly run: () => void }>();
+  const time = new VirtualTime();
+  time.nowMs = 10_000;
   const context = {
-    env: {
-      clock: { nowMs: () => state.now, wallMs: () => 0 },
-      timers: {
-        set: (delayMs: number, run: () => void) => {
-          const timer = { dueMs: state.now + delayMs, run };
-          timers.add(timer);
-          return timer;
-        },
-        clear: (timer: unknown) => timers.delete(timer as never),
-        defer: () => undefined,
-        atTickEnd: () => undefined,
-      },
-    },
+    env: time,
     config: { raft: { electionTimeoutMsMax: windowMs } },
     raft: state,
     stateMachine: state,
@@ -34,16 +24,13 @@ function world() {
   return {
     state,
     requested,
-    timers,
+    time,
     readiness,
     readBarrier,
     reported,
     request: () => readiness.check((reason) => reported.push(reason)),
     confirm: (readIndex: number) => readBarrier.confirmReads([{ requestId: requested.at(-1) ?? 0, readIndex }]),
-    pass: (ms: number) => {
-      state.now += ms;
-      for (const timer of [...timers]) if (timer.dueMs <= state.now && timers.delete(timer)) timer.run();
-    },
+    pass: (ms: number) => time.run(ms),
   };
 }
 
@@ -73,13 +60,13 @@ describe('the read barrier', () => {
 
 describe('a node is ready', () => {
   test('when a round is confirmed and applied, and concurrent checks share the round', () => {
-    const { request, requested, confirm, reported, timers } = world();
+    const { request, requested, confirm, reported, time } = world();
     request();
     request();
     expect([requested.length, reported]).toEqual([1, []]);
     confirm(5);
     expect(reported).toEqual([undefined, undefined]);
-    expect(timers.size).toBe(0);
+    expect(time.pendingCount).toBe(0);
   });
 
   test('for an election timeout after the round began, and then needs a new round', () => {
@@ -95,8 +82,8 @@ describe('a node is ready', () => {
   });
 
   test('without a round of its own, while client reads keep the state fresh', () => {
-    const { request, requested, reported, state, readBarrier } = world();
-    readBarrier.freshness.onRoundCompleted(state.now - windowMs);
+    const { request, requested, reported, time, readBarrier } = world();
+    readBarrier.freshness.onRoundCompleted(time.nowMs - windowMs);
     request();
     expect([requested, reported]).toEqual([[], [undefined]]);
   });

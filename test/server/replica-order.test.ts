@@ -4,9 +4,9 @@ import { expect, test } from 'vitest';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import { assertIndexOrder } from '../../src/server/replica/invariants.js';
+import { VirtualTime } from '../fake-time.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { openMachine } from '../kv/helpers.js';
-import { VirtualTime } from './snapshot-world.js';
 
 const raft = { baseIndex: 5, appliedIndex: 5, applyingIndex: 5, commitIndex: 5, durableIndex: 5 };
 const state = { appliedIndex: 5, durableAppliedIndex: 5 };

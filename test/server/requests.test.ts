@@ -12,11 +12,11 @@ import type { StatusRequests } from '../../src/server/api/status-requests.js';
 import { SessionLimiter } from '../../src/server/api/session-limiter.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { localVersions } from '../../src/wire/versions.js';
+import { VirtualTime } from '../fake-time.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../kv/helpers.js';
 import { createProposals } from './create-proposals.js';
 import { ClientsWorld, FakeCaller } from './websocket-world.js';
-import { VirtualTime } from './snapshot-world.js';
 import { openAccess, unexpected } from './open-access.js';
 
 const conflict: CommandResult = { code: 'CONFLICT', revision: 3, count: 0 };

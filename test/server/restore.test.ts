@@ -7,9 +7,11 @@ import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { SavedPart } from '../../src/kv/backup/types.js';
 import { restoreStore, type RestoredStore } from '../../src/server/backup/restore.js';
 import { backupOf, header } from '../backup/samples.js';
+import { VirtualTime } from '../fake-time.js';
 import { machineOf } from '../kv/helpers.js';
 import { leasedBench, save } from '../kv/backup-source.js';
-import { MemoryStores, VirtualTime } from './snapshot-world.js';
+import { MemoryStores } from './memory-stores.js';
+import { dump } from './snapshot-world.js';
 
 const { state, parts: saved } = save(leasedBench().store);
 /** A chunk for each version. */
@@ -20,7 +22,7 @@ const backup = backupOf(parts, { ...header, ...state });
 
 class World {
   readonly time = new VirtualTime();
-  readonly stores = new MemoryStores(this.time);
+  readonly stores = new MemoryStores((callback) => void this.time.after(0.5, callback));
   result: RestoredStore | Error | undefined;
 
   begin(bytes: Uint8Array, pieceBytes = 50): void {
@@ -83,12 +85,12 @@ describe('a restore', () => {
     for (let length = 0; length < backup.length; length += 41) {
       const world = new World();
       expect(world.restore(backup.subarray(0, length))).toMatchObject({ code: 'CORRUPT' });
-      expect([...world.stores.stores.keys()]).toEqual([]);
+      expect([...world.stores.contents.keys()]).toEqual([]);
     }
     const world = new World();
     const other = backupOf(parts.slice(0, -1), { ...header, ...state, contentHash: '0'.repeat(16) });
     expect(world.restore(other)).toMatchObject({ code: 'CORRUPT' });
-    expect([...world.stores.stores.keys()]).toEqual([]);
+    expect([...world.stores.contents.keys()]).toEqual([]);
   });
 
   test('can be retried after an interruption at any point, and a partial store is never valid', () => {
@@ -105,7 +107,7 @@ describe('a restore', () => {
       // The last batch completes the store.
       expect([last, world.found()]).toEqual([last, last === batches ? whole.found() : 'CORRUPT']);
       world.restore(backup);
-      expect(world.stores.dump('db')).toEqual(whole.stores.dump('db'));
+      expect(dump(world.stores.contents.get('db') ?? [])).toEqual(dump(whole.stores.contents.get('db') ?? []));
     }
   });
 
@@ -118,7 +120,7 @@ describe('a restore', () => {
         if (world.stores.batches + 1 === failing) world.stores.batchError = new KvorumError('DISK', 'the disk is full');
       };
       expect(world.restore(backup, backup.length)).toMatchObject({ code: 'DISK' });
-      expect([...world.stores.stores.keys()]).toEqual([]);
+      expect([...world.stores.contents.keys()]).toEqual([]);
     }
   });
 
@@ -126,6 +128,6 @@ describe('a restore', () => {
     const world = new World();
     world.stores.batchError = new KvorumError('DISK', 'the disk is full');
     expect(world.restore(backup)).toMatchObject({ code: 'DISK' });
-    expect([...world.stores.stores.keys()]).toEqual([]);
+    expect([...world.stores.contents.keys()]).toEqual([]);
   });
 });

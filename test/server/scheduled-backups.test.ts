@@ -21,7 +21,7 @@ import { BackupScheduler } from '../../src/server/backup/scheduler.js';
 import { resolveBackupSchedule } from '../../src/server/config/backup.js';
 import { loadClusterFile } from '../../src/server/config/cluster-file.js';
 import { emptyHeader as header } from '../backup/samples.js';
-import { VirtualTime } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
 
 const root = mkdtempSync(join(tmpdir(), 'kvorum-scheduled-'));
 const step = (): Promise<void> => Promise.resolve();

@@ -5,10 +5,10 @@ import { kvLimits } from '../../src/kv/commands.js';
 import { sessionsPerConnectionMax, SessionLimiter } from '../../src/server/api/session-limiter.js';
 import type { ClientCommand } from '../../src/kv/commands.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
+import { VirtualTime } from '../fake-time.js';
 import { command, put } from '../kv/helpers.js';
 import { FakeCaller } from './websocket-world.js';
 import { HeavyWorld } from './heavy-world.js';
-import { VirtualTime } from './snapshot-world.js';
 
 function world() {
   const time = new VirtualTime();

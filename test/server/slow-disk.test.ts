@@ -11,10 +11,10 @@ import { CurrentVersionFilter } from '../../src/kv/snapshot/current-versions.js'
 import { queuedDiskGetsMax, queuedDiskGetsPerCallerMax } from '../../src/server/api/disk-gets.js';
 import { Applier } from '../../src/server/replica/applier.js';
 import type { GetRequest } from '../../src/wire/clients/requests.js';
+import { VirtualTime } from '../fake-time.js';
 import type { SlowDatabases } from '../kv/fake-store.js';
 import { Bench, bytes, command, del, ifRevision, openMachine, put, text } from '../kv/helpers.js';
 import { HeavyWorld } from './heavy-world.js';
-import { VirtualTime } from './snapshot-world.js';
 import { FakeCaller } from './websocket-world.js';
 
 const request = { timeoutMs: 1_000, consistency: { kind: 'serializable' }, minRevision: 0 } as const;

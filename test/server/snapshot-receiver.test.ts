@@ -11,7 +11,8 @@ import type { SnapshotPart, SnapshotFrame } from '../../src/wire/snapshots/frame
 import { hashChunk } from '../../src/wire/snapshots/codec.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { StagingSpace } from '../../src/server/snapshots/staging-space.js';
-import { dump, VirtualTime, World, type Machine } from './snapshot-world.js';
+import { VirtualTime } from '../fake-time.js';
+import { dump, World, type Machine } from './snapshot-world.js';
 
 const minuteMs = 60_000;
 
@@ -106,7 +107,7 @@ class Fixture {
     expect(staged.map(({ storeName, index, term }) => [storeName, index, term])).toEqual([
       [this.target.stagingName, 10, 3],
     ]);
-    expect(stores.dump(this.target.stagingName)).toEqual(dump(this.records));
+    expect(dump(stores.contents.get(this.target.stagingName) ?? [])).toEqual(dump(this.records));
   }
 }
 
@@ -154,7 +155,7 @@ describe('an offer', () => {
     fixture.run(50);
     const message = `the snapshot has format level ${max + 1}, but this node supports levels up to ${max}: upgrade this node`;
     expect(fixture.take()).toEqual([`refused 0 ${message}`]);
-    expect([...fixture.target.stores.stores.keys()]).not.toContain('db-2');
+    expect([...fixture.target.stores.contents.keys()]).not.toContain('db-2');
     fixture.offer('n1', 6, 1);
     fixture.run(50);
     expect(fixture.take()).toEqual(['cursor 0.0']);
@@ -165,7 +166,7 @@ describe('an offer', () => {
     fixture.target.isNeeded = false;
     fixture.begin();
     expect(fixture.take()).toEqual(['refused 0 this node does not need it']);
-    expect([...fixture.target.stores.stores.keys()]).toEqual([]);
+    expect([...fixture.target.stores.contents.keys()]).toEqual([]);
   });
 
   test('replaces the previous one, even from another peer, and resumes at its cursor', () => {
@@ -382,7 +383,7 @@ describe('a sender that violates the protocol', () => {
     fixture.chunk('history', fixture.history());
     expect(fixture.take()).toEqual(['refused 1 this snapshot transfer has ended']);
     fixture.run(100);
-    expect([...fixture.target.stores.stores.keys()]).toEqual([]);
+    expect([...fixture.target.stores.contents.keys()]).toEqual([]);
   });
 });
 
@@ -441,8 +442,11 @@ describe('store failures', () => {
     fixture.chunk('history', fixture.history().slice(0, 5));
     fixture.run(20);
     fixture.target.restart();
-    const store = fixture.target.stores.stores.get('db-2');
-    store?.restore(store.snapshot().filter(({ key }) => parseHistoryKey(key)?.revision !== 5));
+    const { contents } = fixture.target.stores;
+    contents.set(
+      'db-2',
+      (contents.get('db-2') ?? []).filter(({ key }) => parseHistoryKey(key)?.revision !== 5),
+    );
     fixture.take();
     fixture.begin();
     expect(fixture.take()).toEqual([

@@ -42,7 +42,7 @@ function expectStaged(world: World, receiver: Machine): void {
   expect(world.time.run(runLimitMs, () => receiver.staged.length > 0)).toBe(true);
   const { storeName, index, term } = assertDefined(receiver.staged[0], 'the staged snapshot');
   expect(term).toBe(3);
-  expect(receiver.stores.dump(storeName)).toEqual(dump(world.states.get(index) ?? []));
+  expect(dump(receiver.stores.contents.get(storeName) ?? [])).toEqual(dump(world.states.get(index) ?? []));
   expect(receiver.lines.filter((line) => line.startsWith('error'))).toEqual([]);
 }
 
@@ -343,7 +343,7 @@ describe('a corrupt chunk', () => {
     source.sender.start('n2');
     expect(world.time.run(runLimitMs, () => receiver.staged.length > 0)).toBe(true);
     const { storeName, index } = assertDefined(receiver.staged[0], 'the staged snapshot');
-    expect(receiver.stores.dump(storeName)).toEqual(dump(world.states.get(index) ?? []));
+    expect(dump(receiver.stores.contents.get(storeName) ?? [])).toEqual(dump(world.states.get(index) ?? []));
     expect(source.sender.bytesSent - before).toBeGreaterThan(11_000);
     return receiver;
   }

@@ -112,7 +112,7 @@ describe('on a link of limited bandwidth', () => {
     const index = target.staged[0]?.index ?? 0;
     expect(source.views).toBeGreaterThan(1);
     expect(source.stateMachine.appliedIndex - index).toBeLessThan(50);
-    expect(target.stores.dump(target.stagingName)).toEqual(dump(world.states.get(index) ?? []));
+    expect(dump(target.stores.contents.get(target.stagingName) ?? [])).toEqual(dump(world.states.get(index) ?? []));
     expect(transfer.heartbeatGapMsMax).toBeLessThan(0.7 * electionTimeoutMs);
   });
 });

@@ -3,12 +3,12 @@
 // only when the test applies entries.
 
 import { KvorumError } from '../../src/base/errors.js';
-import type { Clock, DoneCallback, EventReporter, NodeTimers, Timers } from '../../src/base/env.js';
+import type { EventReporter, Timers } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { estimateHistorySize } from '../../src/kv/history-size.js';
 import type { StateMachine } from '../../src/kv/state-machine.js';
-import type { ClosableStore, StoreManager, StoreView } from '../../src/kv/store.js';
+import type { StoreView } from '../../src/kv/store.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
 import { SnapshotReceiver, type StagedSnapshot } from '../../src/server/snapshots/receiver.js';
@@ -17,143 +17,10 @@ import { retainedRecords } from '../../src/sim/checkers/raft/retained-records.js
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
+import { VirtualTime } from '../fake-time.js';
 import { command, del, deleteRange, machineOf, put } from '../kv/helpers.js';
 import { MemoryStore, type StoreSnapshot } from '../storage/memory-store.js';
-
-export class VirtualTime {
-  nowMs = 0;
-  private readonly tasks: { readonly atMs: number; readonly order: number; readonly run: () => void }[] = [];
-  private order = 0;
-
-  readonly clock: Clock = { nowMs: () => this.nowMs, wallMs: () => this.nowMs };
-  readonly timers: NodeTimers = {
-    set: (delayMs, callback) => this.after(delayMs, callback),
-    clear: (handle) => {
-      const at = this.tasks.findIndex((task) => task === handle);
-      if (at >= 0) this.tasks.splice(at, 1);
-    },
-    defer: (callback) => void this.after(0, callback),
-    atTickEnd: (callback) => void this.after(0, callback),
-  };
-
-  after(delayMs: number, run: () => void): unknown {
-    const task = { atMs: this.nowMs + delayMs, order: this.order++, run };
-    this.tasks.push(task);
-    return task;
-  }
-
-  /** Runs timers until `isDone` or the time has passed. Returns whether it is done. */
-  run(forMs: number, isDone: () => boolean = () => false): boolean {
-    const untilMs = this.nowMs + forMs;
-    while (!isDone()) {
-      let next = -1;
-      for (const [at, task] of this.tasks.entries()) {
-        const best = this.tasks[next];
-        const isEarlier =
-          best === undefined || task.atMs < best.atMs || (task.atMs === best.atMs && task.order < best.order);
-        if (isEarlier) next = at;
-      }
-      const [task] = next < 0 || (this.tasks[next]?.atMs ?? 0) > untilMs ? [] : this.tasks.splice(next, 1);
-      if (task === undefined) {
-        this.nowMs = untilMs;
-        return isDone();
-      }
-      this.nowMs = Math.max(this.nowMs, task.atMs);
-      task.run();
-    }
-    return true;
-  }
-}
-
-/** The stores of one machine. A crash loses everything that is not durable. */
-export class MemoryStores implements StoreManager {
-  readonly stores = new Map<string, MemoryStore>();
-  readonly removed: string[] = [];
-  /** The number of durable batches over all stores. */
-  batches = 0;
-  /** Called before a batch becomes durable. */
-  onBatch: () => void = () => undefined;
-  /** Fails the next batch, or the next opening, with this error. */
-  batchError: Error | undefined;
-  openError: Error | undefined;
-  private readonly time: VirtualTime;
-  private readonly opened = new Set<string>();
-  private incarnation = 0;
-
-  constructor(time: VirtualTime) {
-    this.time = time;
-  }
-
-  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
-    if (this.opened.has(name)) throw new Error(`the store ${name} is open already`);
-    const error = this.openError;
-    this.openError = undefined;
-    if (error !== undefined) return this.later(() => done(error, undefined));
-    const store = this.stores.get(name) ?? new MemoryStore(this.deferOf(this.incarnation));
-    this.stores.set(name, store);
-    this.opened.add(name);
-    this.later(() => done(undefined, this.attached(name, store)));
-  }
-
-  list(done: (error: Error | undefined, names: readonly string[]) => void): void {
-    this.later(() => done(undefined, [...this.stores.keys()].sort()));
-  }
-
-  remove(name: string, done: DoneCallback): void {
-    if (this.opened.has(name)) throw new Error(`the store ${name} is open`);
-    if (this.stores.delete(name)) this.removed.push(name);
-    this.later(() => done(undefined));
-  }
-
-  /** Simulates a process crash. */
-  crash(): void {
-    this.incarnation++;
-    this.opened.clear();
-    for (const [name, store] of this.stores) {
-      this.stores.set(name, new MemoryStore(this.deferOf(this.incarnation), store.snapshot()));
-    }
-  }
-
-  /** What is durable in a store, as text. */
-  dump(name: string): string[] {
-    return dump(this.stores.get(name)?.snapshot() ?? []);
-  }
-
-  private attached(name: string, store: MemoryStore): ClosableStore {
-    return {
-      getSync: (key) => store.getSync(key),
-      fetchRange: (range, done) => store.fetchRange(range, done),
-      fetchMany: (keys, done) => store.fetchMany(keys, done),
-      bytesOnDisk: () => store.bytesOnDisk(),
-      writeBatch: (operations, done) => {
-        const error = this.batchError;
-        this.batchError = undefined;
-        if (error !== undefined) return this.later(() => done(error));
-        const incarnation = this.incarnation;
-        this.time.after(0.2, () => {
-          if (incarnation === this.incarnation) this.onBatch();
-        });
-        store.writeBatch(operations, (failure) => {
-          this.batches++;
-          done(failure);
-        });
-      },
-      close: (done) => {
-        this.opened.delete(name);
-        this.later(() => done(undefined));
-      },
-    };
-  }
-
-  private later(run: () => void): void {
-    this.deferOf(this.incarnation)(run);
-  }
-
-  /** Each operation takes half a millisecond, and never completes if the process crashes. */
-  private deferOf(incarnation: number): (run: () => void) => void {
-    return (run) => void this.time.after(0.5, () => (incarnation === this.incarnation ? run() : undefined));
-  }
-}
+import { MemoryStores } from './memory-stores.js';
 
 /** Everything that a snapshot must transfer, as text. Node-local records are left out. */
 export function dump(snapshot: StoreSnapshot): string[] {
@@ -206,7 +73,7 @@ export class Machine {
   constructor(world: World, nodeId: string) {
     this.world = world;
     this.nodeId = nodeId;
-    this.stores = new MemoryStores(world.time);
+    this.stores = new MemoryStores((callback) => void world.time.after(0.5, callback));
     this.store = new MemoryStore((run) => (this.respondsImmediately ? run() : void world.time.after(0.5, run)));
     this.stateMachine = this.loaded();
     this.sender = this.createSender();

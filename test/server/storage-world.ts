@@ -1,15 +1,13 @@
 // A member's data directory in memory, with stores whose operations are durable once they complete.
 
 import { expect } from 'vitest';
-import type { DoneCallback } from '../../src/base/env.js';
 import type { ServerEnv } from '../../src/server/events.js';
-import { KvorumError } from '../../src/base/errors.js';
 import { Prng } from '../../src/base/prng.js';
 import { appliedKey, configurationPrefix, encodeApplied } from '../../src/kv/records/schema.js';
 import { configurationRecord, type AppliedConfiguration } from '../../src/kv/tables/configuration.js';
 import { hashTableRecord } from '../../src/kv/tables/table.js';
 import { currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';
-import type { ClosableStore, StoreManager } from '../../src/kv/store.js';
+import type { StoreManager } from '../../src/kv/store.js';
 import { openDataDir, type BootOptions } from '../../src/server/lifecycle/data-dir.js';
 import { writeClusterRecord, type ClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { ClusterSecret } from '../../src/server/peers/secret.js';
@@ -19,63 +17,9 @@ import { initialCurrentFile, writeCurrentFile, type CurrentFile } from '../../sr
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { createWal } from '../../src/storage/wal/wal.js';
 import type { BootstrapRecord } from '../../src/wire/commands/entry-codec.js';
-import { MemoryStore, type StoreSnapshot } from '../storage/memory-store.js';
+import type { StoreSnapshot } from '../storage/memory-store.js';
 import { World } from '../storage/wal-world.js';
-
-/** In-memory stores whose batches, creations and removals are durable once they complete. */
-export class MemoryStores implements StoreManager {
-  readonly contents = new Map<string, StoreSnapshot>();
-  readonly damaged = new Set<string>();
-  /** Fails the next open, or the next removal. */
-  openError: Error | undefined;
-  removeError: Error | undefined;
-  private readonly defer: (callback: () => void) => void;
-
-  constructor(defer: (callback: () => void) => void) {
-    this.defer = defer;
-  }
-
-  open(name: string, done: (error: Error | undefined, store: ClosableStore | undefined) => void): void {
-    const refused = this.openError;
-    this.openError = undefined;
-    if (refused !== undefined) return this.defer(() => done(refused, undefined));
-    const error = new KvorumError('CORRUPT', `the store ${name} is damaged`, { details: { store: name } });
-    const snapshot = this.contents.get(name) ?? [];
-    this.contents.set(name, snapshot);
-    const store = this.damaged.has(name) ? undefined : this.kept(name, new MemoryStore(this.defer, snapshot));
-    this.defer(() => done(store === undefined ? error : undefined, store));
-  }
-
-  /** Wraps the store so that its contents can be reopened after it is closed. */
-  private kept(name: string, store: MemoryStore): MemoryStore {
-    const close = store.close.bind(store);
-    store.close = (done) => {
-      this.contents.set(name, store.snapshot());
-      close(done);
-    };
-    return store;
-  }
-
-  list(done: (error: Error | undefined, names: readonly string[]) => void): void {
-    this.defer(() => done(undefined, [...this.contents.keys()].sort()));
-  }
-
-  remove(name: string, done: DoneCallback): void {
-    const refused = this.removeError;
-    this.removeError = undefined;
-    if (refused !== undefined) return this.defer(() => done(refused));
-    this.contents.delete(name);
-    this.damaged.delete(name);
-    this.defer(() => done(undefined));
-  }
-
-  copy(defer: (callback: () => void) => void): MemoryStores {
-    const copy = new MemoryStores(defer);
-    for (const [name, snapshot] of this.contents) copy.contents.set(name, snapshot);
-    for (const name of this.damaged) copy.damaged.add(name);
-    return copy;
-  }
-}
+import { MemoryStores } from './memory-stores.js';
 
 /** The contents of a minimal store at an applied index, with `members` as its membership. */
 export const appliedAt = (
@@ -156,6 +100,7 @@ export class StorageBench {
 
   /** Restarts: removes unused stores and logs, and opens the current ones. */
   restart(): { current: CurrentFile; found: OpenedStorage } {
+    this.stores.crash();
     const directory = openDataDir(this.options);
     let found: OpenedStorage | undefined;
     removeUnusedStores(this.options.env, this.stores, directory.currentFile, () => {

@@ -197,8 +197,9 @@ it('spare segments left by a crash are removed before the store, which needs spa
   expect(options.env.disk.existsSync(spare)).toBe(false);
 });
 
-/** Returns whether the disk had space for the repair. */
+/** Repairs the disk in a new process. Returns whether it had the space. */
 function rebuild(bench: StorageBench, corruption: Corruption, hasStore: boolean): boolean {
+  bench.stores.crash();
   const { currentFile } = openDataDir(bench.options);
   const { bootstrap } = bench;
   let outcome: Error | 'rebuilt' | undefined;

@@ -12,11 +12,11 @@ import { defaultNodeConfig, type NodeConfig } from '../../src/server/config/node
 import { StoreQuota } from '../../src/server/resources/store-quota.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
+import { VirtualTime } from '../fake-time.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { Bench, bytes, command, del, deleteRange, ifRevision, openMachine, put } from '../kv/helpers.js';
 import { runTransfer, writeTo } from '../kv/snapshot-source.js';
-import { VirtualTime } from './snapshot-world.js';
 
 /** A leader with a quota of 1,000 bytes. A key of one letter is charged 65 bytes and its value. */
 function leaderOf(bench: Bench, quotaBytes = 1_000) {

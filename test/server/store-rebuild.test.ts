@@ -49,7 +49,6 @@ function upgraded(bench: StorageBench, beforeBatch: () => Error | undefined = ()
       const store = opened as MemoryStore;
       const writeBatch = store.writeBatch.bind(store);
       store.writeBatch = (operations, written) => {
-        stores.contents.set(name, store.snapshot());
         const failure = beforeBatch();
         if (failure === undefined) writeBatch(operations, written);
         else written(failure);

@@ -5,32 +5,28 @@ import type { DoneCallback } from '../../src/base/env.js';
 import type { ClientOperation } from '../../src/kv/commands.js';
 import type { OrderedStore } from '../../src/kv/store.js';
 import { StoreWriter, type StoreWriterContext } from '../../src/server/replica/store-writer.js';
+import { ManualTimers } from '../fake-time.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { Bench, command, machineOf, openMachine, put } from '../kv/helpers.js';
 
-/** Time is frozen. Timer callbacks are collected in `timers`. */
-function envOf(timers: (() => void)[]): StoreWriterContext['env'] {
+/** Time is frozen. */
+function envOf(timers: ManualTimers): StoreWriterContext['env'] {
   return {
     clock: { nowMs: () => 0, wallMs: () => 0 },
-    timers: {
-      set: (_delayMs: number, callback: () => void) => timers.push(callback),
-      clear: () => undefined,
-      defer: (run: () => void) => run(),
-      atTickEnd: (run: () => void) => run(),
-    },
+    timers,
   };
 }
 
 /** A writer whose batches the test completes. */
 function heldWriter(mayFreezeMemtable = (): boolean => true): {
   batches: DoneCallback[];
-  timers: (() => void)[];
+  timers: ManualTimers;
   stateMachine: ReturnType<typeof machineOf>;
   writer: StoreWriter;
   applyNoop: (index: number) => void;
 } {
   const batches: DoneCallback[] = [];
-  const timers: (() => void)[] = [];
+  const timers = new ManualTimers();
   const store: OrderedStore = {
     getSync: () => undefined,
     fetchRange: (_range, done) => done(undefined, []),
@@ -63,17 +59,17 @@ it('flushes immediately on request, even after a batch in progress', () => {
   batches.shift()?.(undefined);
   expect(stateMachine.durableAppliedIndex).toBe(2);
   applyNoop(3);
-  expect([batches.length, timers.length]).toEqual([0, 2]);
+  expect([batches.length, timers.pending.length]).toEqual([0, 1]);
 });
 
 it('flushes entries without effects that were applied during a batch', () => {
   const { batches, timers, stateMachine, applyNoop } = heldWriter();
   applyNoop(1);
-  timers.shift()?.();
+  timers.fireOldest();
   applyNoop(2);
   batches.shift()?.(undefined);
   expect(stateMachine.durableAppliedIndex).toBe(1);
-  timers.shift()?.();
+  timers.fireOldest();
   batches.shift()?.(undefined);
   expect(stateMachine.durableAppliedIndex).toBe(2);
 });
@@ -82,7 +78,7 @@ it('flushes at the end of the entry during which the interval ended', () => {
   let isMidEntry = true;
   const { batches, timers, applyNoop } = heldWriter(() => !isMidEntry);
   applyNoop(1);
-  timers.shift()?.();
+  timers.fireOldest();
   expect(batches).toHaveLength(0);
   isMidEntry = false;
   applyNoop(2);
@@ -91,7 +87,7 @@ it('flushes at the end of the entry during which the interval ended', () => {
 
 it('stops the node when a batch fails, and treats none of it as durable', () => {
   const store = new FakeStore();
-  const timers: (() => void)[] = [];
+  const timers = new ManualTimers();
   const failures: Error[] = [];
   const stateMachine = openMachine(store);
   const config = { store: { groupBytesMax: 1_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
@@ -103,14 +99,14 @@ it('stops the node when a batch fails, and treats none of it as durable', () => 
   );
   stateMachine.applyEntry({ index: 1, term: 1, times: undefined, commands: [] });
   writer.onEntriesApplied();
-  timers.shift()?.();
+  timers.fireOldest();
   expect(failures).toEqual([rejection]);
   expect(stateMachine.durableAppliedIndex).toBe(0);
 });
 
 describe('compacted history', () => {
   const store = new FakeStore();
-  const timers: (() => void)[] = [];
+  const timers = new ManualTimers();
   const stateMachine = openMachine(store);
   let mayRemove = false;
   const env = envOf(timers);
@@ -130,8 +126,8 @@ describe('compacted history', () => {
     writer.onEntriesApplied();
   };
   const settle = (): void => {
-    while (timers.length > 0 || store.waiting > 0) {
-      timers.shift()?.();
+    while (timers.pending.length > 0 || store.waiting > 0) {
+      timers.fireOldest();
       store.drain();
     }
   };
@@ -155,7 +151,7 @@ describe('compacted history', () => {
     apply(put('a', '4'), { kind: 'compact', revision: 5 });
     settle();
     apply(put('c', '1'));
-    timers.shift()?.();
+    timers.fireOldest();
     // The flush is in progress.
     writer.runMaintenance();
     store.drain();
@@ -179,7 +175,7 @@ describe('while the store delays deletions, compacted history', () => {
     Object.assign(store, { delaysDeletions: () => delay.isOn });
     const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
     const writer = new StoreWriter(
-      { env: envOf([]), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+      { env: envOf(new ManualTimers()), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
       { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
     );
     const versionsAfterMaintenance = (): number => {

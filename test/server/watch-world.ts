@@ -12,8 +12,8 @@ import {
   type WatchFrame,
   type WatchRequest,
 } from '../../src/wire/clients/watches.js';
+import { VirtualTime } from '../fake-time.js';
 import { Bench } from '../kv/helpers.js';
-import { VirtualTime } from './snapshot-world.js';
 
 /** A change as recorded in the log. */
 export interface Logged {

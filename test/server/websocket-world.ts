@@ -13,8 +13,8 @@ import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import type { ServerFrame, ServerHello } from '../../src/wire/clients/responses.js';
 import { localVersions } from '../../src/wire/versions.js';
+import { VirtualTime } from '../fake-time.js';
 import { Held, Numbers } from './stream-topics.js';
-import { VirtualTime } from './snapshot-world.js';
 import { unexpected } from './open-access.js';
 
 /** Records its responses. */

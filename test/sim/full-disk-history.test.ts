@@ -5,7 +5,8 @@ import { mebibyte } from '../../src/base/settings.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { entryLimits } from '../../src/wire/limits.js';
-import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

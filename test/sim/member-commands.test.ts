@@ -3,7 +3,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

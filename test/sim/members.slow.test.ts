@@ -8,9 +8,9 @@ import type { Knobs, MachinePlan, Plan, PlannedOperation } from '../../src/sim/p
 import { runSimulation, type SimulationResult } from '../../src/sim/run/simulator.js';
 import { World } from '../../src/sim/run/world.js';
 import { encodeMembers, type MemberRole } from '../../src/wire/commands/members.js';
+import { errorOf } from '../errors.js';
 import { CheckerFixture, type Fake } from './checkers-fixture.js';
 import { planWith } from './regressions.js';
-import { errorOf } from './test-cluster-fixture.js';
 
 /** Without a core, the current members must converge. */
 function withoutCore(plan: Plan): Plan {

@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { errorOf } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
 
 const stale = { consistency: 'serializable', readFrom: 'nearest' } as const;
 const levels = [stale, { ...stale, consistency: { maxStalenessMs: 60_000 } } as const];

@@ -4,7 +4,8 @@
 import { describe, expect, test } from 'vitest';
 import { PagedRange } from '../../src/client/range.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, realTime, watchUnhandled } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { realTime, watchUnhandled } from './test-cluster-fixture.js';
 
 const unhandled = watchUnhandled();
 

@@ -2,7 +2,7 @@
 // errors.
 
 import { afterEach, beforeEach, expect } from 'vitest';
-import { KvorumError, type Kvorum } from '../../src/client/index.js';
+import type { Kvorum } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 
 /** The default nodes of a test cluster. */
@@ -34,14 +34,4 @@ export function watchUnhandled(): unknown[] {
 /** Waits for a few ticks of the real event loop. */
 export async function realTime(): Promise<void> {
   for (let rounds = 0; rounds < 5; rounds++) await new Promise((resolve) => setImmediate(resolve));
-}
-
-export async function errorOf(promise: Promise<unknown>): Promise<KvorumError> {
-  try {
-    await promise;
-  } catch (error) {
-    if (error instanceof KvorumError) return error;
-    throw error;
-  }
-  throw new Error('did not fail');
 }

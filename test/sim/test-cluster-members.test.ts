@@ -2,7 +2,8 @@
 
 import { expect, test } from 'vitest';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, watchUnhandled } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/sim/index.js';
+import { errorOf } from '../errors.js';
 import { aWhile } from '../waiting.js';
-import { errorOf } from './test-cluster-fixture.js';
 
 test('virtual time does not outrun a handler that does real I/O', async () => {
   await using cluster = await testCluster({ time: 'real' });

@@ -4,7 +4,8 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/sim/index.js';
-import { errorOf, withCluster } from './test-cluster-fixture.js';
+import { errorOf } from '../errors.js';
+import { withCluster } from './test-cluster-fixture.js';
 
 const dayMs = 86_400_000;
 

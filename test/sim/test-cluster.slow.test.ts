@@ -6,8 +6,9 @@ import { KvorumClient } from '../../src/client/index.js';
 import { StateMachine } from '../../src/kv/state-machine.js';
 import { Raft } from '../../src/raft/raft.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { errorOf } from '../errors.js';
 import { aWhile } from '../waiting.js';
-import { errorOf, realTime, watchUnhandled } from './test-cluster-fixture.js';
+import { realTime, watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 afterEach(() => {

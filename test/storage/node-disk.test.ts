@@ -24,13 +24,14 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
-import { KvorumError } from '../../src/base/errors.js';
+import type { KvorumError } from '../../src/base/errors.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { NodeFile, type WriteSyscalls } from '../../src/storage/disk/node-file.js';
 import { guardDisk } from '../../src/server/error-boundary.js';
 import { createWal, openWal, type Wal } from '../../src/storage/wal/wal.js';
+import { thrownError } from '../errors.js';
 import { until } from '../waiting.js';
 import { World } from './wal-world.js';
 
@@ -86,16 +87,6 @@ function linkOf(path: string): string {
   } catch {
     return '';
   }
-}
-
-function errorOf(operation: () => unknown): KvorumError {
-  try {
-    operation();
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
-  return expect.unreachable('it did not throw');
 }
 
 describe('NodeDisk', () => {
@@ -172,9 +163,9 @@ describe('NodeDisk', () => {
     ]);
     expect(readFileSync(join(root, 'file')).equals(large)).toBe(true);
     expect(openPaths()).toEqual([]);
-    expect(errorOf(() => disk.openSync('file', { create: false })).message).toContain('the disk is closed');
-    expect(errorOf(() => file.writeSync(0, large)).message).toContain('the disk is closed');
-    expect(errorOf(() => file.readSync(0, 1)).message).toContain('the disk is closed');
+    expect(thrownError(() => disk.openSync('file', { create: false })).message).toContain('the disk is closed');
+    expect(thrownError(() => file.writeSync(0, large)).message).toContain('the disk is closed');
+    expect(thrownError(() => file.readSync(0, 1)).message).toContain('the disk is closed');
     await disk.closeAll();
   });
 
@@ -211,13 +202,13 @@ describe('NodeDisk', () => {
   });
 
   it('names path, offset and errno of what failed', async () => {
-    expect(errorOf(() => disk.openSync('none', { create: false }))).toMatchObject({
+    expect(thrownError(() => disk.openSync('none', { create: false }))).toMatchObject({
       code: 'DISK',
       message: 'cannot open none: ENOENT',
       details: { path: 'none', errno: 'ENOENT' },
     });
     writeFileSync(join(root, 'file'), 'x');
-    expect(errorOf(() => disk.openSync('file', { create: true })).details['errno']).toBe('EEXIST');
+    expect(thrownError(() => disk.openSync('file', { create: true })).details['errno']).toBe('EEXIST');
     const taken = promised<DiskFile>((done) => disk.createZeroed('file', 10, done));
     await expect(taken).rejects.toMatchObject({ code: 'DISK', details: { path: 'file', errno: 'EEXIST' } });
     const file = disk.openSync('file', { create: false });
@@ -317,7 +308,7 @@ describe('opening a data directory', () => {
 
   it('rejects the directory of another node', () => {
     openDataDirectory({ disk, entropy, nodeId: 'n1' });
-    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n2' }));
+    const error = thrownError(() => openDataDirectory({ disk, entropy, nodeId: 'n2' }));
     expect(error.code).toBe('IDENTITY');
     expect(error.message).toContain('belongs to node n1, not n2');
   });
@@ -339,7 +330,7 @@ describe('opening a data directory', () => {
     ['{"formatVersion":1,"nodeId":"n1","instanceId":"00000000000000000000000000000000"}', /checksum/],
   ])('rejects the file %s', (text, message) => {
     writeFileSync(join(root, 'identity.json'), text);
-    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
+    const error = thrownError(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect(error.code).toBe('CORRUPT');
     expect(error.message).toMatch(message);
   });
@@ -349,13 +340,13 @@ describe('opening a data directory', () => {
     [{ nodeId: 'n1', instanceId: 'xyz' }, /"instanceId"/],
   ])('rejects a file that contains %j', (fields, message) => {
     writeJsonFile(disk, 'identity.json', 2, fields);
-    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
+    const error = thrownError(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['CORRUPT', expect.stringMatching(message)]);
   });
 
   it('does not treat a directory of an older format as corrupt', () => {
     writeJsonFile(disk, 'identity.json', 1, { nodeId: 'n1', instanceId: '0'.repeat(32) });
-    const error = errorOf(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
+    const error = thrownError(() => openDataDirectory({ disk, entropy, nodeId: 'n1' }));
     expect([error.code, error.message]).toEqual(['FORMAT', expect.stringContaining('nothing is damaged')]);
   });
 

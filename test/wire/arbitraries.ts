@@ -4,7 +4,6 @@
 import { termMax } from '../../src/base/term-limit.js';
 import fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
-import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientOperation, type Command, type KeyRecord } from '../../src/kv/commands.js';
 import type { Message } from '../../src/raft/messages.js';
 import { wireLimits } from '../../src/wire/limits.js';
@@ -711,17 +710,6 @@ export function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(plain);
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, plain(field)]));
-}
-
-/** Runs `action`; the KvorumError it threw, or undefined when it threw none. Any other error is passed on. */
-export function errorOf(action: () => unknown): KvorumError | undefined {
-  try {
-    action();
-    return undefined;
-  } catch (error) {
-    if (KvorumError.is(error)) return error;
-    throw error;
-  }
 }
 
 /** What may be at a position where it does not belong. */

@@ -1,11 +1,11 @@
 // Each field validator: the values it accepts at its bounds, and its error otherwise.
 
+import { thrownErrorIfAny } from '../errors.js';
 import { nodeIds } from './node-ids.js';
 import { describe, expect, it } from 'vitest';
 import { arrayAt, asciiAt, booleanAt, bytesAt, hexAt, keyAt, listAt } from '../../src/wire/checks.js';
 import { nodeIdAt, textAt, uintAt } from '../../src/wire/checks.js';
 import { ascii, optional, rangeBound, enumField, type FieldCodec } from '../../src/wire/fields.js';
-import { errorOf } from './arbitraries.js';
 
 const of = (length: number) => new Uint8Array(length).fill(0xff);
 const max = 2 ** 53 - 1;
@@ -92,12 +92,12 @@ const cases: { name: string; check: Check; good: unknown[]; bad: unknown[] }[] =
 
 describe.each(cases)('$name', ({ check, good, bad }) => {
   it('are accepted', () => {
-    for (const value of good) expect(errorOf(() => check(value))).toBeUndefined();
+    for (const value of good) expect(thrownErrorIfAny(() => check(value))).toBeUndefined();
   });
 
   it('are rejected with the position, the field and the actual value', () => {
     for (const value of bad) {
-      const error = errorOf(() => check(value));
+      const error = thrownErrorIfAny(() => check(value));
       expect(error?.code, String(value)).toBe('PROTOCOL');
       expect(error?.message).toMatch(/^field 1 \(field\) must be .+, not .+$/);
       expect(error?.details).toEqual({ position: 1, field: 'field' });

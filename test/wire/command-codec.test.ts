@@ -7,7 +7,8 @@ import { KvorumError } from '../../src/base/errors.js';
 import { kvLimits, type ClientCommand, type ClientOperation, type Command } from '../../src/kv/commands.js';
 import { commandBytesMax } from '../../src/wire/limits.js';
 import { decodeClientCommand, decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
-import { clientCommand, command, errorOf, plain, runs } from './arbitraries.js';
+import { thrownErrorIfAny } from '../errors.js';
+import { clientCommand, command, plain, runs } from './arbitraries.js';
 
 const session = {
   sessionId: '\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\xff',
@@ -16,7 +17,7 @@ const session = {
   acknowledgedThrough: 2,
 };
 const of = (operation: ClientOperation): Command => ({ kind: 'client', session, operation });
-const rejection = (operation: ClientOperation) => errorOf(() => decodeCommand(encodeCommand(of(operation))));
+const rejection = (operation: ClientOperation) => thrownErrorIfAny(() => decodeCommand(encodeCommand(of(operation))));
 const value = Uint8Array.of(1);
 
 it.each([kvLimits.leaseTtlMsMin - 1, kvLimits.leaseTtlMsMax + 1])(
@@ -56,19 +57,21 @@ describe('commands by slot', () => {
     for (const original of both) {
       const bytes = encodeCommand(original);
       for (let length = 0; length < bytes.length; length++) {
-        expect(errorOf(() => decodeCommand(bytes.subarray(0, length)))?.code, `${length}`).toBe('PROTOCOL');
+        expect(thrownErrorIfAny(() => decodeCommand(bytes.subarray(0, length)))?.code, `${length}`).toBe('PROTOCOL');
       }
       for (let bit = 0; bit < 8 * bytes.length; bit++) {
         const changed = Buffer.from(bytes);
         changed[bit >> 3] = (changed[bit >> 3] as number) ^ (1 << (bit % 8));
-        if (errorOf(() => decodeCommand(changed)) !== undefined) continue;
+        if (thrownErrorIfAny(() => decodeCommand(changed)) !== undefined) continue;
         expect(hex(decodeCommand(changed)), `${bit}`).toBe(changed.toString('hex'));
       }
     }
   });
 
   it('never have the sequence that opens a session', () => {
-    const error = errorOf(() => decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })));
+    const error = thrownErrorIfAny(() =>
+      decodeCommand(encodeCommand({ ...unguarded, session: { ...tag, sequence: 1 } })),
+    );
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('sequence number must be an integer 2 ..');
   });
@@ -143,7 +146,7 @@ describe('commands', () => {
     );
     // After the session header and the operation number.
     conditional[42] = 2;
-    expect(errorOf(() => decodeCommand(conditional))?.message).toContain('condition is not supported');
+    expect(thrownErrorIfAny(() => decodeCommand(conditional))?.message).toContain('condition is not supported');
   });
 
   it('reject numbers that would not round-trip', () => {
@@ -154,7 +157,7 @@ describe('commands', () => {
   });
 
   it('from a client cannot be leader commands', () => {
-    const error = errorOf(() => decodeClientCommand(encodeCommand({ kind: 'expireTables' })));
+    const error = thrownErrorIfAny(() => decodeClientCommand(encodeCommand({ kind: 'expireTables' })));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('expireTables');
     fc.assert(
@@ -174,7 +177,7 @@ describe('commands', () => {
         const bytes = Buffer.from(encodeCommand(original));
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
         let decoded: Command | undefined;
-        const error = errorOf(() => (decoded = decodeCommand(bytes)));
+        const error = thrownErrorIfAny(() => (decoded = decodeCommand(bytes)));
         if (error !== undefined) expect(allowed).toContain(error.code);
         if (decoded === undefined) return;
         read++;
@@ -189,13 +192,13 @@ describe('commands', () => {
     fc.assert(
       fc.property(command, fc.nat(), (original, at) => {
         const bytes = encodeCommand(original);
-        expect(KvorumError.is(errorOf(() => decodeCommand(bytes.subarray(0, at % bytes.length))))).toBe(true);
-        expect(errorOf(() => decodeCommand(Buffer.concat([bytes, Uint8Array.of(0)])))?.code).toBe('PROTOCOL');
+        expect(KvorumError.is(thrownErrorIfAny(() => decodeCommand(bytes.subarray(0, at % bytes.length))))).toBe(true);
+        expect(thrownErrorIfAny(() => decodeCommand(Buffer.concat([bytes, Uint8Array.of(0)])))?.code).toBe('PROTOCOL');
       }),
       runs,
     );
     for (const bytes of [[], [0], [1], [9], [255]]) {
-      expect(errorOf(() => decodeCommand(Uint8Array.from(bytes)))?.code).toBe('PROTOCOL');
+      expect(thrownErrorIfAny(() => decodeCommand(Uint8Array.from(bytes)))?.code).toBe('PROTOCOL');
     }
   });
 });

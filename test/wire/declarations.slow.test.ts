@@ -29,10 +29,10 @@ import { encodeMessage } from '../../src/wire/messages.js';
 import { peerFrames } from '../../src/wire/peers/frames.js';
 import { raftFrames } from '../../src/wire/peers/raft-frames.js';
 import type { WireValue } from '../../src/wire/values.js';
+import { thrownErrorIfAny } from '../errors.js';
 import { iterations } from '../iterations.js';
 import {
   clientFrameOf,
-  errorOf,
   oddValues,
   peerFrameOf,
   plain,
@@ -105,7 +105,7 @@ describe('a declared frame', () => {
       expect(declared.decode(positions)).toMatchObject({ ...first, ...later });
     }
     for (const odd of [[1], [1, 1, 2], [1, 1, null, null], [1, 1, 2, 3, 4], [1, 1, 'a', 3]]) {
-      expect(errorOf(() => declared.decode(odd))?.code).toBe('PROTOCOL');
+      expect(thrownErrorIfAny(() => declared.decode(odd))?.code).toBe('PROTOCOL');
     }
   });
 
@@ -130,7 +130,7 @@ describe('a declared frame', () => {
         expect(plain(declared.encode(withSlot))).toEqual(plain([...positions, [9_999, 2 ** 40, 3]]));
         expect(plain(decodeServerFrames(encodeServerFrames([withSlot, given])))).toEqual(plain([withSlot, given]));
         for (const odd of [null, 1, [1, 2], [1, 2, 3, 4], [10_000, 2, 3], [1, -2, 3], [1, 2, 2 ** 32]]) {
-          expect(errorOf(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
+          expect(thrownErrorIfAny(() => declared.decode(sent([...positions, odd])))?.code).toBe('PROTOCOL');
         }
       }),
       { numRuns: iterations(20) },
@@ -162,7 +162,7 @@ describe('hand-written codecs', () => {
         expect(plain(fastKeyRecordRow.read(positions, 0))).toEqual(plain(keyRecordRow.read(positions, 0)));
         positions[at % positions.length] = odd;
         const [hand, declaration] = [fastKeyRecordRow, keyRecordRow].map((row) =>
-          errorOf(() => row.read(positions, 0)),
+          thrownErrorIfAny(() => row.read(positions, 0)),
         );
         expect(hand?.message).toBe(declaration?.message);
       }),

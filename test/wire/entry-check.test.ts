@@ -9,8 +9,9 @@ import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { commandBytesMax, entryHeaderBytes } from '../../src/wire/limits.js';
+import { thrownErrorIfAny } from '../errors.js';
 import { iterations } from '../iterations.js';
-import { command, errorOf, runs } from './arbitraries.js';
+import { command, runs } from './arbitraries.js';
 
 const times = { clusterTimeMs: 1_000, wallTimeMs: 1_700_000_000_000 };
 const expire = encodeCommand({ kind: 'expireTables' });
@@ -38,7 +39,7 @@ const { max } = formatLevels;
 const entryOf = (...commands: Uint8Array[]): Uint8Array => encodeEntryPayload(times, max, commands);
 const ada = 'kvorum://shop/user/ada';
 const rejection = (payload: Uint8Array, software = currentFormatSupport) =>
-  errorOf(() => checkEntryPayload(payload, software));
+  thrownErrorIfAny(() => checkEntryPayload(payload, software));
 
 describe('an entry', () => {
   it('of any valid commands is accepted', () => {
@@ -67,7 +68,7 @@ describe('an entry', () => {
         changed[at] = byte;
         const error = rejection(changed);
         // It is as strict as the decoder.
-        const inTheEnd = errorOf(() => decodeEntryPayload(changed, currentFormatSupport));
+        const inTheEnd = thrownErrorIfAny(() => decodeEntryPayload(changed, currentFormatSupport));
         expect(error === undefined, `${at} ${byte}: ${inTheEnd?.message}`).toBe(inTheEnd === undefined);
         if (error === undefined) continue;
         expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'PROTOCOL');
@@ -86,7 +87,7 @@ describe('an entry', () => {
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
         fc.pre(bytes[0] !== 3);
         const payload = entryOf(bytes);
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
+        const inTheEnd = thrownErrorIfAny(() => decodeEntryPayload(payload, currentFormatSupport));
         expect(rejection(payload) === undefined, inTheEnd?.message).toBe(inTheEnd === undefined);
         if (inTheEnd === undefined) taken++;
       }),
@@ -102,7 +103,7 @@ describe('an entry', () => {
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), edits), (given) => {
         const payload = given instanceof Uint8Array ? given : Buffer.from(base);
         if (!(given instanceof Uint8Array)) for (const [at, byte] of given) payload[at] = byte;
-        const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
+        const inTheEnd = thrownErrorIfAny(() => decodeEntryPayload(payload, currentFormatSupport));
         if (rejection(payload) === undefined) expect(inTheEnd).toBeUndefined();
       }),
       { ...runs, numRuns: iterations(2_000) },
@@ -164,7 +165,7 @@ describe('an entry', () => {
     const error = rejection(payload);
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { offset: tagAt } });
     expect(error?.message).toMatch(message);
-    const inTheEnd = errorOf(() => decodeEntryPayload(payload, currentFormatSupport));
+    const inTheEnd = thrownErrorIfAny(() => decodeEntryPayload(payload, currentFormatSupport));
     expect(inTheEnd).toMatchObject({ code: 'CORRUPT' });
     expect(inTheEnd?.message).toMatch(message);
   });

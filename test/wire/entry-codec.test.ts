@@ -18,7 +18,8 @@ import {
   type BootstrapRecord,
 } from '../../src/wire/commands/entry-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
-import { command, errorOf, plain, runs, uint } from './arbitraries.js';
+import { thrownErrorIfAny } from '../errors.js';
+import { command, plain, runs, uint } from './arbitraries.js';
 
 const times = { clusterTimeMs: 1_000, wallTimeMs: 1_700_000_000_000 };
 const expire = encodeCommand({ kind: 'expireTables' });
@@ -145,7 +146,7 @@ describe('entry payloads', () => {
       for (const offset of [1, 9]) {
         const payload = Buffer.from(encodeEntryPayload(times, 1, [expire]));
         payload.writeDoubleLE(time, offset);
-        expect(errorOf(() => decode(payload))).toMatchObject({
+        expect(thrownErrorIfAny(() => decode(payload))).toMatchObject({
           code: 'CORRUPT',
           details: { offset },
         });
@@ -156,7 +157,7 @@ describe('entry payloads', () => {
   it('of a higher format level are rejected with advice, not as corruption', () => {
     for (const formatLevel of [formatLevels.max + 1, 255]) {
       const payload = encodeEntryPayload(times, formatLevel, [expire]);
-      const error = errorOf(() => decode(payload));
+      const error = thrownErrorIfAny(() => decode(payload));
       expect(error).toMatchObject({
         code: 'FORMAT',
         details: { formatLevel, formatLevelMax: formatLevels.max },
@@ -170,8 +171,9 @@ describe('entry payloads', () => {
       });
       if (formatLevel > 2)
         expect(
-          errorOf(() => decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: formatLevel - 1 }))
-            ?.code,
+          thrownErrorIfAny(() =>
+            decodeEntryPayload(payload, { ...currentFormatSupport, formatLevelMax: formatLevel - 1 }),
+          )?.code,
         ).toBe('FORMAT');
     }
   });
@@ -183,7 +185,7 @@ describe('entry payloads', () => {
     const payload = Buffer.from(encodeEntryPayload(times, 1, [expire]));
     payload[0] = 0;
     for (const read of [decode, decodeEntryTimes]) {
-      expect(errorOf(() => read(payload))).toMatchObject({ code: 'CORRUPT', details: { offset: 0 } });
+      expect(thrownErrorIfAny(() => read(payload))).toMatchObject({ code: 'CORRUPT', details: { offset: 0 } });
     }
   });
 
@@ -193,20 +195,20 @@ describe('entry payloads', () => {
   ])('%s that are corrupted give CORRUPT or valid commands, never another error', (_name, level, principals) => {
     const payload = encodeEntryPayload(times, level, [expire, put], principals);
     for (let length = 0; length < payload.length; length++) {
-      expect(errorOf(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
+      expect(thrownErrorIfAny(() => decode(payload.subarray(0, length)))?.code).toBe('CORRUPT');
     }
-    expect(errorOf(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
+    expect(thrownErrorIfAny(() => decode(Buffer.concat([payload, Uint8Array.of(0)])))?.code).toBe('CORRUPT');
     for (let at = 0; at < payload.length; at++) {
       for (let byte = 0; byte < 256; byte += 5) {
         const damaged = Buffer.from(payload);
         damaged[at] = byte;
-        const error = errorOf(() => decode(damaged));
+        const error = thrownErrorIfAny(() => decode(damaged));
         if (error !== undefined) expect(error.code).toBe(at === 0 && byte > max ? 'FORMAT' : 'CORRUPT');
       }
     }
     const lie = Buffer.from(payload);
     lie.writeUInt32LE(0xffff_ffff, 17);
-    expect(errorOf(() => decode(lie))?.message).toContain('4294967295 commands');
+    expect(thrownErrorIfAny(() => decode(lie))?.message).toContain('4294967295 commands');
   });
 });
 
@@ -231,19 +233,19 @@ describe('the bootstrap record', () => {
     expect(decodeBootstrap(encodeBootstrap(restored))).toEqual(restored);
     const payload = encodeBootstrap(bootstrap);
     for (let length = 0; length < payload.length; length++) {
-      expect(errorOf(() => decodeBootstrap(payload.subarray(0, length)))?.code).toBe('CORRUPT');
+      expect(thrownErrorIfAny(() => decodeBootstrap(payload.subarray(0, length)))?.code).toBe('CORRUPT');
     }
     const twice = encodeBootstrap({ ...bootstrap, members: member === undefined ? [] : [member, member] });
-    expect(errorOf(() => decodeBootstrap(twice))?.message).toContain('n1 is listed twice');
+    expect(thrownErrorIfAny(() => decodeBootstrap(twice))?.message).toContain('n1 is listed twice');
     const none = encodeBootstrap({ ...bootstrap, members: [] });
-    expect(errorOf(() => decodeBootstrap(none))?.message).toContain('no members');
-    const newer = errorOf(() => decodeBootstrap(packValue([5, 'c1', [], 1])));
+    expect(thrownErrorIfAny(() => decodeBootstrap(none))?.message).toContain('no members');
+    const newer = thrownErrorIfAny(() => decodeBootstrap(packValue([5, 'c1', [], 1])));
     expect(newer).toMatchObject({ code: 'CORRUPT' });
     expect(newer?.message).toContain('upgrade this node');
-    const level = errorOf(() => decodeBootstrap(encodeBootstrap({ ...bootstrap, formatLevel: 0 })));
+    const level = thrownErrorIfAny(() => decodeBootstrap(encodeBootstrap({ ...bootstrap, formatLevel: 0 })));
     expect(level?.message).toContain('formatLevel');
-    expect(errorOf(() => decodeBootstrap(packValue(['x'])))?.code).toBe('CORRUPT');
-    expect(errorOf(() => decodeBootstrap(packValue([2, 'c1', [1, 2], 1])))?.code).toBe('CORRUPT');
-    expect(errorOf(() => decodeBootstrap(new Uint8Array(70_000)))?.code).toBe('CORRUPT');
+    expect(thrownErrorIfAny(() => decodeBootstrap(packValue(['x'])))?.code).toBe('CORRUPT');
+    expect(thrownErrorIfAny(() => decodeBootstrap(packValue([2, 'c1', [1, 2], 1])))?.code).toBe('CORRUPT');
+    expect(thrownErrorIfAny(() => decodeBootstrap(new Uint8Array(70_000)))?.code).toBe('CORRUPT');
   });
 });

@@ -20,17 +20,9 @@ import type { PeerFrame } from '../../src/wire/peers/frames.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
 import { decodeServerFrames, encodeServerFrames, encodeServerMessages } from '../../src/wire/clients/response-codec.js';
 import { entryLimits } from '../../src/wire/limits.js';
+import { thrownErrorIfAny } from '../errors.js';
 import { iterations } from '../iterations.js';
-import {
-  clientCommand,
-  clientFrame,
-  clientFrameOf,
-  errorOf,
-  peerFrame,
-  plain,
-  runs,
-  serverFrame,
-} from './arbitraries.js';
+import { clientCommand, clientFrame, clientFrameOf, peerFrame, plain, runs, serverFrame } from './arbitraries.js';
 
 const { messageBytesMax, messageBytesTarget, elementsMax, pageRecordsMax } = wireLimits;
 
@@ -220,14 +212,14 @@ describe('an encoded message', () => {
 describe('limits of a message', () => {
   it('a message over the size or value limit is not encoded', () => {
     const values = new Array<ServerFrame>(elementsMax / 2).fill({ kind: 'pong', requestId: 1 });
-    expect(errorOf(() => encodeServerFrames(values))).toMatchObject({ code: 'TOO_LARGE' });
+    expect(thrownErrorIfAny(() => encodeServerFrames(values))).toMatchObject({ code: 'TOO_LARGE' });
     const bytes = new Array<ServerFrame>(5).fill({
       kind: 'getResponse',
       requestId: 1,
       revision: 1,
       record: record('k', kvLimits.valueBytesMax),
     });
-    expect(errorOf(() => encodeServerFrames(bytes))).toMatchObject({ code: 'TOO_LARGE' });
+    expect(thrownErrorIfAny(() => encodeServerFrames(bytes))).toMatchObject({ code: 'TOO_LARGE' });
   });
 
   it('splitting keeps any number of frames receivable', () => {

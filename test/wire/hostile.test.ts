@@ -10,10 +10,11 @@ import type { WireValue } from '../../src/wire/values.js';
 import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
+import { thrownErrorIfAny } from '../errors.js';
 import { cpuTimeMs } from '../waiting.js';
 import { negotiateProtocol, localVersions, type ProtocolRange } from '../../src/wire/versions.js';
 import { iterations } from '../iterations.js';
-import { clientFrame, errorOf, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
+import { clientFrame, oddValues, peerFrame, plain, serverFrame } from './arbitraries.js';
 
 interface Protocol {
   readonly name: string;
@@ -49,7 +50,7 @@ const helloNumber = 1;
 /** Refused with PROTOCOL, or decoded to frames that are valid: they survive another round. */
 function checkHarmless(protocol: Protocol, bytes: Uint8Array): void {
   let frames: unknown[] = [];
-  const error = errorOf(() => (frames = protocol.decode(bytes)));
+  const error = thrownErrorIfAny(() => (frames = protocol.decode(bytes)));
   if (error === undefined) {
     expect(plain(protocol.decode(protocol.reencode(frames as never[])))).toEqual(plain(frames));
   } else {
@@ -64,7 +65,7 @@ describe.each(protocols)('$name frames', (protocol) => {
       fc.property(protocol.message, fc.nat(), (message, at) => {
         const cuts = message.length < 400 ? message.keys() : [at % message.length];
         for (const length of cuts) {
-          expect(errorOf(() => protocol.decode(message.subarray(0, length)))?.code).toBe('PROTOCOL');
+          expect(thrownErrorIfAny(() => protocol.decode(message.subarray(0, length)))?.code).toBe('PROTOCOL');
         }
       }),
       { numRuns: iterations(60) },
@@ -95,7 +96,7 @@ describe.each(protocols)('$name frames', (protocol) => {
         frame[p % frame.length] = odd;
         const changed = packValue(frames);
         checkHarmless(protocol, changed);
-        const error = errorOf(() => protocol.decode(changed));
+        const error = thrownErrorIfAny(() => protocol.decode(changed));
         if (error !== undefined) {
           expect(error.message).toContain(`frame ${at}`);
           expect(error.details['frame']).toBe(at);
@@ -132,23 +133,23 @@ describe.each(protocols)('$name frames', (protocol) => {
         });
         const isHello = (frame: WireValue[]): boolean => change > 0 && frame[0] === helloNumber;
         const refused = frames.findIndex((frame) => !isHello(frame));
-        const error = errorOf(() => protocol.decode(packValue(frames)));
+        const error = thrownErrorIfAny(() => protocol.decode(packValue(frames)));
         if (refused < 0) expect(error).toBeUndefined();
         else expect(error?.message).toMatch(new RegExp(`frame ${refused}: .* must have .*\\d+ fields`));
       }),
       { numRuns: iterations(200) },
     );
     for (const number of [0, 99, 2 ** 40, null, 'x', [1]] as WireValue[]) {
-      const error = errorOf(() => protocol.decode(packValue([[number, 1, 2, 3]])));
+      const error = thrownErrorIfAny(() => protocol.decode(packValue([[number, 1, 2, 3]])));
       expect(error?.message).toContain(`frame 0: field 0 is not a known ${protocol.name} frame type`);
     }
   });
 
   it('that are not an array of arrays are rejected', () => {
     for (const value of [1, 'text', null, [1], ['text'], [null], [new Uint8Array(1)]] as WireValue[]) {
-      expect(errorOf(() => protocol.decode(packValue(value)))?.message).toContain('expected an array');
+      expect(thrownErrorIfAny(() => protocol.decode(packValue(value)))?.message).toContain('expected an array');
     }
-    expect(errorOf(() => protocol.decode(new Uint8Array()))?.code).toBe('PROTOCOL');
+    expect(thrownErrorIfAny(() => protocol.decode(new Uint8Array()))?.code).toBe('PROTOCOL');
   });
 
   it('random bytes are refused', () => {
@@ -169,7 +170,7 @@ describe.each(protocols)('$name frames', (protocol) => {
     const heapBefore = process.memoryUsage().heapUsed;
     const spentMs = cpuTimeMs(() => {
       for (const bytes of [filled(0x91), filled(0x9f), filled(0xdd), filled(0xc6), rows, wide, lie]) {
-        for (let i = 0; i < 20; i++) expect(errorOf(() => protocol.decode(bytes))?.code).toBe('PROTOCOL');
+        for (let i = 0; i < 20; i++) expect(thrownErrorIfAny(() => protocol.decode(bytes))?.code).toBe('PROTOCOL');
       }
     });
     // 140 messages of up to 4 MiB take milliseconds; unpacking any of them would take minutes or all memory.
@@ -215,7 +216,7 @@ describe('a hello', () => {
   it.each(hellos)('of a $name with a field of a wrong type names it', ({ decode, positions }) => {
     for (let at = 1; at < positions.length; at++) {
       const wrong = positions.map((value, position) => (position === at ? -0.5 : value));
-      const error = errorOf(() => decode(packValue([wrong])));
+      const error = thrownErrorIfAny(() => decode(packValue([wrong])));
       expect(error?.code).toBe('PROTOCOL');
       expect(error?.message).toMatch(new RegExp(`frame 0: field ${at} \\(\\w+\\) must be`));
     }
@@ -225,16 +226,16 @@ describe('a hello', () => {
     const { protocolMin, protocolMax } = localVersions;
     const own = `this one ${protocolMin} .. ${protocolMax}`;
     const newer = packValue([[1, protocolMax + 1, protocolMax + 4, 9, text]]);
-    expect(errorOf(() => decode(newer))).toMatchObject({
+    expect(thrownErrorIfAny(() => decode(newer))).toMatchObject({
       code: 'PROTOCOL',
       message:
         'malformed message: frame 0: the other side speaks protocol versions 5 .. 8, ' + `${own}; upgrade this one`,
     });
     const older = packValue([[1, 1, 2, 0, text, 'more']]);
-    expect(errorOf(() => decode(older))?.message).toContain(
+    expect(thrownErrorIfAny(() => decode(older))?.message).toContain(
       `the other side speaks protocol versions 1 .. 2, ${own}; upgrade the other side`,
     );
-    expect(errorOf(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
+    expect(thrownErrorIfAny(() => decode(packValue([[1, 5, 4, 1]])))?.message).toContain('(protocolMax) must be');
   });
 
   it('negotiates the highest common version', () => {
@@ -243,7 +244,7 @@ describe('a hello', () => {
     expect(negotiateProtocol(range(3, 5), range(1, 4))).toBe(4);
     expect(negotiateProtocol(range(3, 5), range(5, 9))).toBe(5);
     expect(negotiateProtocol(range(1, 9), range(2, 4))).toBe(4);
-    const apart = errorOf(() => negotiateProtocol(range(3, 5), range(6, 9), 'node n1', 'the client'));
+    const apart = thrownErrorIfAny(() => negotiateProtocol(range(3, 5), range(6, 9), 'node n1', 'the client'));
     expect(apart).toMatchObject({
       code: 'PROTOCOL',
       message: 'the client speaks protocol versions 6 .. 9, node n1 3 .. 5; upgrade node n1',
@@ -269,18 +270,18 @@ describe('frames of streams', () => {
   ] as const)('with %s are refused', (_name, frame, at, value, field) => {
     expect(decodeClientFrames(packValue([frame]))).toHaveLength(1);
     const changed = frame.map((old, position) => (position === at ? value : old));
-    const error = errorOf(() => decodeClientFrames(packValue([changed])));
+    const error = thrownErrorIfAny(() => decodeClientFrames(packValue([changed])));
     expect(error).toMatchObject({ code: 'PROTOCOL', details: { position: at, field } });
   });
 
   it('are numbered from 1, and the largest payload is receivable', () => {
     const first = packValue([[10, 1, 0, new Uint8Array(1)]]);
-    expect(errorOf(() => decodeServerFrames(first))?.message).toContain('(sequence) must be an integer 1 ..');
+    expect(thrownErrorIfAny(() => decodeServerFrames(first))?.message).toContain('(sequence) must be an integer 1 ..');
     const payload = new Uint8Array(streamPayloadBytesMax);
     const frame = { kind: 'streamData', requestId: 2 ** 53 - 1, sequence: 2 ** 53 - 1, payload } as const;
     expect(decodeServerFrames(encodeServerFrames([frame]))).toHaveLength(1);
     const over = packValue([[10, 1, 1, new Uint8Array(streamPayloadBytesMax + 1)]]);
-    expect(errorOf(() => decodeServerFrames(over))?.message).toContain('(payload) must be');
+    expect(thrownErrorIfAny(() => decodeServerFrames(over))?.message).toContain('(payload) must be');
   });
 
   it("have a long end message truncated to the receiver's limit", () => {

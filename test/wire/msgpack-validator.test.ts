@@ -6,10 +6,11 @@ import { wireLimits } from '../../src/wire/limits.js';
 import { validateMsgpack } from '../../src/wire/msgpack-validator.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';
 import type { WireValue } from '../../src/wire/values.js';
-import { errorOf, plain, runs } from './arbitraries.js';
+import { thrownErrorIfAny } from '../errors.js';
+import { plain, runs } from './arbitraries.js';
 
 const { depthMax, elementsMax } = wireLimits;
-const rejection = (...bytes: number[]) => errorOf(() => validateMsgpack(Uint8Array.from(bytes)));
+const rejection = (...bytes: number[]) => thrownErrorIfAny(() => validateMsgpack(Uint8Array.from(bytes)));
 const nested = (depth: number) => Uint8Array.from([...new Array<number>(depth).fill(0x91), 0xc0]);
 
 describe('scan', () => {
@@ -62,18 +63,22 @@ describe('scan', () => {
   });
 
   it('passes the greatest depth and refuses one more', () => {
-    expect(errorOf(() => validateMsgpack(nested(depthMax)))).toBeUndefined();
-    expect(errorOf(() => validateMsgpack(nested(depthMax + 1)))?.message).toContain(`deeper than ${depthMax}`);
-    expect(errorOf(() => validateMsgpack(nested(4_000_000)))?.message).toContain(`deeper than ${depthMax}`);
+    expect(thrownErrorIfAny(() => validateMsgpack(nested(depthMax)))).toBeUndefined();
+    expect(thrownErrorIfAny(() => validateMsgpack(nested(depthMax + 1)))?.message).toContain(`deeper than ${depthMax}`);
+    expect(thrownErrorIfAny(() => validateMsgpack(nested(4_000_000)))?.message).toContain(`deeper than ${depthMax}`);
   });
 
   it('passes the greatest number of values and refuses one more', () => {
     const array = (length: number) => packValue(new Array<WireValue>(length).fill(0));
-    expect(errorOf(() => validateMsgpack(array(elementsMax - 1)))).toBeUndefined();
-    expect(errorOf(() => validateMsgpack(array(elementsMax)))?.message).toContain(`more than ${elementsMax} values`);
+    expect(thrownErrorIfAny(() => validateMsgpack(array(elementsMax - 1)))).toBeUndefined();
+    expect(thrownErrorIfAny(() => validateMsgpack(array(elementsMax)))?.message).toContain(
+      `more than ${elementsMax} values`,
+    );
     // Also when they are spread over many arrays.
     const rows = new Array<WireValue>(1_000).fill(new Array<WireValue>(100).fill(1));
-    expect(errorOf(() => validateMsgpack(packValue(rows)))?.message).toContain(`more than ${elementsMax} values`);
+    expect(thrownErrorIfAny(() => validateMsgpack(packValue(rows)))?.message).toContain(
+      `more than ${elementsMax} values`,
+    );
   });
 
   it('passes whatever is packed, which then unpacks to the same', () => {
@@ -103,8 +108,8 @@ describe('scan', () => {
     fc.assert(
       fc.property(fc.array(token, { maxLength: 60 }), (bytes) => {
         const input = Uint8Array.from(bytes);
-        if (errorOf(() => validateMsgpack(input)) !== undefined) return;
-        const error = errorOf(() => unpackArray(input));
+        if (thrownErrorIfAny(() => validateMsgpack(input)) !== undefined) return;
+        const error = thrownErrorIfAny(() => unpackArray(input));
         if (error !== undefined) expect(error.message).toContain('expected an array');
       }),
       { numRuns: 3_000 },

@@ -10,7 +10,8 @@ import { decodePeerFrames, encodePeerFrames } from '../../src/wire/peers/codec.j
 import { wireLimits } from '../../src/wire/limits.js';
 import type { SnapshotChunk } from '../../src/wire/snapshots/frames.js';
 import { startsWithSnapshotFrame, hashChunk } from '../../src/wire/snapshots/codec.js';
-import { errorOf, plain } from './arbitraries.js';
+import { thrownErrorIfAny } from '../errors.js';
+import { plain } from './arbitraries.js';
 
 const value = Uint8Array.of(1, 2, 3);
 const record = (key: string, bytes = value): StoreRecord => ({ key, value: bytes });
@@ -80,7 +81,7 @@ describe('a chunk', () => {
     const most = chunkOf(Array.from({ length: chunkRecordsMax }, () => record('V/12345678abcd')));
     expect(decodePeerFrames(encodePeerFrames([most]))).toHaveLength(1);
     const more = chunkOf([...most.records, record('V/12345678abcd')]);
-    const error = errorOf(() => decodePeerFrames(encodePeerFrames([more])));
+    const error = thrownErrorIfAny(() => decodePeerFrames(encodePeerFrames([more])));
     expect(error?.message).toContain('field 4 (records)');
   });
 
@@ -98,7 +99,7 @@ describe('a chunk', () => {
     const frame: WireValue[] = [32, 1, 1, 0, [value, value], '0'.repeat(16)];
     expect(decodePeerFrames(packValue([frame]))).toHaveLength(1);
     frame[position] = odd;
-    const error = errorOf(() => decodePeerFrames(packValue([frame])));
+    const error = thrownErrorIfAny(() => decodePeerFrames(packValue([frame])));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toMatch(/field \d+ \(/);
     expect(error?.message).toContain(`(${field}`);
@@ -118,5 +119,5 @@ it("a long rejection reason is truncated to the receiver's limit", () => {
 
 it('a position within a revision has 32 bits', () => {
   const frame = [31, 1, 5, 2 ** 32];
-  expect(errorOf(() => decodePeerFrames(packValue([frame])))?.message).toContain('(sub)');
+  expect(thrownErrorIfAny(() => decodePeerFrames(packValue([frame])))?.message).toContain('(sub)');
 });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { TransactionScope } from '../../../src/client/index.js';
 import { once } from '../../../src/kit/index.js';
-import { errorOf } from '../../sim/test-cluster-fixture.js';
+import { errorOf } from '../../errors.js';
 import { setUp } from './fixture.js';
 
 test('contention is retryable, and a reused id is not', async () => {
