@@ -587,6 +587,7 @@ export class ServerNode {
     return new Relay({
       nodeId,
       links: this.peers,
+      formatSupport: this.options.formatSupport,
       clock,
       timers,
       entropy,

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
+import { commandLevels, currentFormatSupport } from '../../src/kv/format-level.js';
 import type { Caller, Principal, ResponseFrame } from '../../src/server/api/caller.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import { relaySenderLimits } from '../../src/server/relay/sender.js';
@@ -35,6 +36,7 @@ class Pair {
   readonly world = new FakeWorld();
   state: RelayLinkState = 'up';
   isLinkFull = false;
+  peerFormatLevelMax = currentFormatSupport.formatLevelMax;
   readonly served: { caller: Caller; frame: RequestFrame }[] = [];
   readonly responses: ResponseFrame[] = [];
   readonly leader = this.relayOf('l', 1);
@@ -55,7 +57,13 @@ class Pair {
       timers,
       limits,
       entropy: { bytes: (length) => random.bytes(length) },
-      links: { relayStateFor: () => this.state, sendRelay, exchangesConditions: () => true },
+      links: {
+        relayStateFor: () => this.state,
+        sendRelay,
+        exchangesConditions: () => true,
+        peerFormatLevelMax: () => this.peerFormatLevelMax,
+      },
+      formatSupport: currentFormatSupport,
       callers: { handleRequest: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
       leaderTimeMs: () => undefined,
@@ -120,6 +128,21 @@ test.each([
   ]);
   expect(pair.served).toEqual([]);
   expect(pair.follower.leaderVersionWarning !== undefined).toBe(state === 'unsupported');
+});
+
+test('only a write that the leader is too old to decode fails with UNSUPPORTED', () => {
+  const pair = new Pair();
+  const grant = (requestId: number, mark: { holdsTtlKeys?: true }): RequestFrame => ({
+    kind: 'write',
+    requestId,
+    timeoutMs: 1_000,
+    command: encodeCommand(command({ kind: 'grantLease', leaseId: 1, ttlMs: 5_000, ...mark }, requestId)),
+  });
+  pair.send(grant(1, { holdsTtlKeys: true }));
+  pair.peerFormatLevelMax = commandLevels.ttlLease - 1;
+  for (const frame of [grant(2, { holdsTtlKeys: true }), grant(3, {}), write(4)]) pair.send(frame);
+  expect(pair.responses).toMatchObject([{ requestId: 2, code: 'UNSUPPORTED', outcome: 'none' }]);
+  expect(pair.served).toHaveLength(3);
 });
 
 test('a relayed write without a response fails once, with the outcome unknown', () => {

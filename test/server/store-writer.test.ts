@@ -175,7 +175,13 @@ describe('while the store delays deletions, compacted history', () => {
     Object.assign(store, { delaysDeletions: () => delay.isOn });
     const config = { store: { groupBytesMax: 10_000, groupIntervalMs: 100, cacheBytesMax: 1 } };
     const writer = new StoreWriter(
-      { env: envOf(new ManualTimers()), config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
+      {
+        env: envOf(new ManualTimers()),
+        config,
+        stateMachine,
+        store,
+        fail: (error) => expect.unreachable(error.message),
+      },
       { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
     );
     const versionsAfterMaintenance = (): number => {

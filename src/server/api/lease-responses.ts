@@ -85,9 +85,9 @@ export function buildLeaseKeysResponse(
 }
 
 /**
- * Reports the time left of leases, whoever owns them. A TTL lease need not hold the given key any more, because a mirror
- * asks about past versions. Its id is random, so the caller has it from a key. Returns `undefined` while an entry is
- * partly applied.
+ * Returns the remaining time of each requested lease, without checking its owner. An ordinary lease must hold the given
+ * key. A TTL lease need not, because a mirror asks about past versions; its id is random, so the caller can only have
+ * read it from a key. Returns `undefined` while an entry is partly applied.
  */
 export function buildLeaseTimesResponse(
   state: LeaseSource,

@@ -2,14 +2,19 @@
 // connects the sender and the receiver to the links between members.
 
 import type { Millis, NodeId } from '../../base/env.js';
+import { KvorumError } from '../../base/errors.js';
+import { findNewestFeature, type FormatSupport } from '../../kv/format-level.js';
 import { forOlderRelease } from '../../wire/clients/requests.js';
+import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
-import { isJwtNoLongerValid, type Caller } from '../api/caller.js';
+import { errorResponse, isJwtNoLongerValid, type Caller } from '../api/caller.js';
 import { isMutation, type RequestFrame } from '../api/dispatcher.js';
+import { unsupportedError } from '../api/level-check.js';
 import { RelaySender, type RelaySenderOptions, type RelayedCaller } from './sender.js';
 import { RelayReceiver, type RelayReceiverOptions } from './receiver.js';
 
 export interface RelayOptions extends RelaySenderOptions, RelayReceiverOptions {
+  readonly formatSupport: FormatSupport;
   leaderId(): NodeId | undefined;
 }
 
@@ -42,6 +47,11 @@ export class Relay {
     // Only this node can tell that a JWT has ended, so it refuses the request itself.
     if (caller.principal.jwt !== undefined && isJwtNoLongerValid(caller.principal, this.options.clock.wallMs()))
       return false;
+    const rejection = frame.kind === 'write' ? this.checkPeerSupport(peer, frame.command) : undefined;
+    if (rejection !== undefined) {
+      caller.respond(errorResponse(frame.requestId, rejection.code, rejection.message));
+      return true;
+    }
     const decodable = this.options.links.exchangesConditions(peer) ? frame : forOlderRelease(frame);
     this.sender.send(peer, caller, decodable, (response) => {
       if (response.kind !== 'pong') caller.respond(response);
@@ -83,6 +93,26 @@ export class Relay {
   /** Fails the requests that this node has relayed. */
   closeAll(reason: string): void {
     this.sender.closeAll(reason);
+  }
+
+  /**
+   * Returns the error for a command that is newer than the peer, which would report it as malformed. The client cannot
+   * check this, because it knows only the version of this node.
+   */
+  private checkPeerSupport(peer: NodeId, command: Uint8Array): KvorumError | undefined {
+    const { formatLevelMax, commandLevels } = this.options.formatSupport;
+    const peerLevelMax = this.options.links.peerFormatLevelMax(peer);
+    if (peerLevelMax === undefined || peerLevelMax >= formatLevelMax) return undefined;
+    // A peer that accepts no relayed requests causes a retryable error, because the next leader may accept them.
+    if (this.options.links.relayStateFor(peer) !== 'up') return undefined;
+    try {
+      const feature = findNewestFeature(decodeClientCommand(command), commandLevels);
+      return commandLevels[feature] > peerLevelMax ? unsupportedError(feature) : undefined;
+    } catch (error) {
+      // The leader rejects a malformed command.
+      if (KvorumError.is(error)) return undefined;
+      throw error;
+    }
   }
 }
 
