@@ -30,11 +30,16 @@ export function anchorOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
-export function brokenLinksOf(root: string, page: string): string[] {
-  return linksOf(root, page).flatMap(({ path, anchor }) => {
-    if (!existsSync(posix.join(root, path))) return [`${page}: ${path} does not exist`];
+/** Describes each link whose file or heading does not exist. */
+export function checkLinks(root: string, links: readonly Link[]): string[] {
+  return links.flatMap(({ path, anchor }) => {
+    if (!existsSync(posix.join(root, path))) return [`${path} does not exist`];
     if (anchor === undefined) return [];
     const headings = [...proseOf(root, path).matchAll(/^#+ (.*)/gm)].map(([, text = '']) => anchorOf(text));
-    return headings.includes(anchor) ? [] : [`${page}: ${path} has no heading #${anchor}`];
+    return headings.includes(anchor) ? [] : [`${path} has no heading #${anchor}`];
   });
+}
+
+export function brokenLinksOf(root: string, page: string): string[] {
+  return checkLinks(root, linksOf(root, page)).map((problem) => `${page}: ${problem}`);
 }

@@ -89,7 +89,7 @@ test('the examples of docs/guides/leases.md run as one program with the expected
   ]);
 });
 
-test('the examples of docs/guides/locks.md run as one program with the expected output', async () => {
+test('the examples of docs/guides/locks.md run with the expected output', async () => {
   expect(await runExamples('guides/locks.md')).toEqual([
     'done',
     '9 left',
@@ -97,6 +97,9 @@ test('the examples of docs/guides/locks.md run as one program with the expected 
     'TIMEOUT true',
     'true',
     '10.0.0.7:8080 true',
+    'to Ada',
+    'TIMEOUT',
+    'both have arrived',
   ]);
 });
 
@@ -117,11 +120,4 @@ describe('docs/guides/client.md', () => {
       'Hello Ada Hello guest',
     ]);
   });
-});
-
-test.each([
-  ['guides/queues.md', ['to Ada', 'TIMEOUT']],
-  ['guides/barriers.md', ['both have arrived']],
-])('the examples of docs/%s run as one program with the expected output', async (page, output) => {
-  expect(await runExamples(page)).toEqual(output);
 });

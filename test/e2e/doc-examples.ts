@@ -11,6 +11,13 @@ export function readPage(path: string): string {
   return readFileSync(join(root, 'docs', path), 'utf8');
 }
 
+/** The part of a page from a second-level heading to the next one. */
+export function sectionOf(page: string, heading: string): string {
+  const section = page.split('\n## ').find((text) => text.startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`the page has no section "${heading}"`);
+  return section;
+}
+
 /** The fenced code blocks of a page in the given language. */
 export function blocksOf(page: string, language: string): string[] {
   const pattern = new RegExp(`^\`\`\`${language}\\n([^]*?)^\`\`\`$`, 'gm');

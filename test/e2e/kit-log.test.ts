@@ -25,10 +25,21 @@ const jsonOf = async (line: string): Promise<unknown[]> =>
   (await linesOf(`${line} --json`)).map((text) => JSON.parse(text) as unknown);
 
 test.for([
-  ['kit', ['a passing failure', 'true 250']],
+  [
+    'kit',
+    [
+      'a passing failure',
+      'true 250',
+      '10.0.0.5:8080',
+      "[ 'north' ]",
+      '[]',
+      'default-currency,index-by-email',
+      '2',
+      '0',
+      'members/1',
+    ],
+  ],
   ['events', ['1 tea', '2 post', 'the stream is at 2', '6 0', '4 x coffee', '{ seconds: 300n }', '2']],
-  ['discovery', ['10.0.0.5:8080', "[ 'north' ]", '[]']],
-  ['migrations', ['default-currency,index-by-email', '2', '0', 'members/1']],
 ] as const)('the examples of guides/%s.md print what they say', async ([page, lines]) => {
   expect(await runExamples(`guides/${page}.md`, running.cluster.endpoints)).toEqual(lines);
 });

@@ -14,6 +14,7 @@ import { formatMessage } from 'publint/utils';
 import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { brokenLinksOf, linksOf } from '../docs/links.js';
+import { readPage, sectionOf } from './doc-examples.js';
 import { projects } from '../toolchains/projects.js';
 
 const run = promisify(execFile);
@@ -140,8 +141,8 @@ describe('the packed file', () => {
   });
 });
 
-test('docs/guides/toolchains.md has a row for each tested project', () => {
-  const page = readFileSync(join(root, 'docs/guides/toolchains.md'), 'utf8');
+test('docs/getting-started/installation.md has a row for each tested project', () => {
+  const page = sectionOf(readPage('getting-started/installation.md'), 'Toolchains');
   const rows = [...page.matchAll(/^\| (.+?) \| /gm)].map((match) => match[1]);
   expect(rows).toEqual(['toolchain', ...projects.map(({ name }) => name)]);
 });

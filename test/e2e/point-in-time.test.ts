@@ -1,11 +1,11 @@
-// Runs the commands of docs/operations/point-in-time.md after a prefix was deleted by mistake.
+// Runs the commands of docs/operations/restore.md after a prefix was deleted by mistake.
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
-import { blocksOf, root } from './doc-examples.js';
+import { blocksOf, readPage, sectionOf } from './doc-examples.js';
 import {
   cleanUpAll,
   connectTo,
@@ -33,10 +33,13 @@ test('a deleted prefix comes back into the running cluster, or with a cluster re
   expect((await kvorum(['backup', 'save', 'backups/a.backup'])).code).toBe(0);
 
   const time = new Date(momentMs).toISOString();
-  const [exportKeys = [], importKeys = [], start = [], inspect = []] = blocksOf(
-    readFileSync(join(root, 'docs/operations/point-in-time.md'), 'utf8'),
-    'sh',
-  )
+  const page = readPage('operations/restore.md');
+  const sections = [
+    sectionOf(page, 'Bring back one prefix'),
+    sectionOf(page, 'Restore to a moment'),
+    sectionOf(readPage('operations/backup.md'), 'Cover every moment'),
+  ];
+  const [exportKeys = [], importKeys = [], start = [], inspect = []] = blocksOf(sections.join('\n'), 'sh')
     .flatMap((block) => block.trim().split(' && '))
     .map((line) => line.replace('/mnt/backups/kvorum', 'backups').replace('/var/lib/kvorum/', ''))
     .map((line) =>

@@ -1,5 +1,5 @@
 // Restores a lost cluster onto three empty nodes from a backup taken under load, using the commands of
-// docs/operations/backup.md. Existing clients are notified and continue.
+// docs/operations/restore.md. Existing clients are notified and continue.
 
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -27,7 +27,7 @@ afterAll(cleanUpAll);
 
 /** The commands of "Restore a backup", for the nodes of a test. */
 function startsOnPage(place: (part: string) => string): string[][] {
-  const page = readFileSync(join(root, 'docs/operations/backup.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs/operations/restore.md'), 'utf8');
   const section = page.split('\n## ').find((text) => text.startsWith('Restore a backup\n')) ?? '';
   const lines = (blocksOf(section, 'sh')[0] ?? '').trim().split('\n');
   expect(lines).toHaveLength(3);

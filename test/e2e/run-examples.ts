@@ -32,19 +32,35 @@ async function startNodes(): Promise<string[]> {
   return members.map(({ address }) => address);
 }
 
+/** Joins the `ts` blocks of a page. A block that imports `connect` or `testCluster` begins a new program. */
+function programsOf(page: string): string[] {
+  const programs: string[] = [];
+  for (const block of blocksOf(page, 'ts')) {
+    const beginsProgram = /^import .*\b(connect|testCluster)\b/m.test(block);
+    programs.push(beginsProgram ? block : `${programs.pop() ?? ''}\n${block}`);
+  }
+  return programs;
+}
+
 /**
- * Joins the `ts` blocks of a page into one program, type-checks it, runs it and returns the lines that it
- * printed. It finds `endpoints` in KVORUM_ENDPOINTS, and a node that it embeds listens on the first. Without them it
- * gets a new cluster, and the test file must call `afterEach(cleanUpAll)`.
+ * Type-checks the programs of a page, runs them in order and returns the lines that they printed. They find
+ * `endpoints` in KVORUM_ENDPOINTS, and an embedded node listens on the first. Without `endpoints` they get a new
+ * cluster, and the test file must call `afterEach(cleanUpAll)`.
  *
  * @example
  * expect(await runExamples('guides/leases.md')).toEqual(['first line', 'second line']);
  */
 export async function runExamples(path: string, endpoints?: readonly string[]): Promise<string[]> {
-  const program = blocksOf(readPage(path), 'ts').join('\n');
-  expect(compileErrorsOf([program])).toEqual([]);
-  const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
+  const programs = programsOf(readPage(path));
+  expect(compileErrorsOf(programs)).toEqual([]);
   const addresses = endpoints ?? (await startNodes());
+  const lines: string[] = [];
+  for (const program of programs) lines.push(...(await runProgram(program, addresses)));
+  return lines;
+}
+
+async function runProgram(program: string, addresses: readonly string[]): Promise<string[]> {
+  const options = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
   const args = ['--input-type=module', '--eval', ts.transpile(withEndpoints(program, addresses), options)];
   const environment = { KVORUM_ENDPOINTS: addresses.join() };
   const { stdout, stderr, code } = await startProgram(process.execPath, args, { cwd: root, environment }).result;

@@ -15,28 +15,23 @@ test('the examples of the guide to tasks print what their comments say', async (
   expect(await runExamples('guides/tasks.md', endpoints)).toEqual([
     'sent in attempt 2',
     'delayed true',
-    'true',
     'dead ada is not an address',
     '{"to":"ada"}',
+    'true',
     '50',
+    'true false',
+    '3',
+    'daily succeeded 0',
+    'true',
   ]);
 });
 
-test('the example of the guide to sagas confirms one order and undoes the other', async () => {
+test('the examples of the guide to sagas confirm and undo orders, and wait for an approval', async () => {
   expect(await runExamples('guides/sagas.md', endpoints)).toEqual([
     'parcel to NO',
     'task checkout/order-2, attempt 1: no carrier goes there',
     'dead',
     'captured,released 1',
-  ]);
-});
-
-test('the example of the guide to schedules fires on each of three days', async () => {
-  expect(await runExamples('guides/schedules.md', endpoints)).toEqual(['true false', '3', 'daily succeeded 0', 'true']);
-});
-
-test('the example of the guide to waiting ships an approved order, and shows the messages that were not received', async () => {
-  expect(await runExamples('guides/waiting.md', endpoints)).toEqual([
     'approval',
     'book shipped,pen shipped',
     'true',

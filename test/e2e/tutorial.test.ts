@@ -71,7 +71,7 @@ test('the tutorial works as written, also after the leader is killed', async () 
   ]);
 });
 
-test('the example of docs/guides/embedding.md runs its own node', async () => {
+test('the example of docs/operations/deploy.md runs its own node', async () => {
   const [port] = await freePorts(1);
-  expect(await runExamples('guides/embedding.md', [`127.0.0.1:${port}`])).toEqual(['hello leader']);
+  expect(await runExamples('operations/deploy.md', [`127.0.0.1:${port}`])).toEqual(['hello leader']);
 });

@@ -1,5 +1,5 @@
 // Small sample projects, one per toolchain, with the settings that each needs. The table in
-// docs/guides/toolchains.md has one row for each name here.
+// docs/getting-started/installation.md has one row for each name here.
 
 export interface Project {
   /** The name in the first column of that table. */
