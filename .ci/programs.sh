@@ -61,15 +61,15 @@ install_programs() {
     apt_install promtool:promtool &&
     install_chromium &&
     conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 &&
+    conda_install rclone rclone=1.73 &&
     npm install --silent --no-save --prefix "$programs/bun" "@oven/bun-linux-$(uname -m | sed 's/x86_64/x64/')@1"
 }
 
-# What only the release tier needs: other systems for the examples, etcd's clients for Go and Python, and rclone.
+# What only the release tier needs: other systems for the examples, etcd's clients for Go and Python, and nghttp2.
 install_release_programs() {
   install_programs &&
     apt_install rabbitmq-server:rabbitmq-server kcat:kcat pg_lsclusters:postgresql golang-go golang-etcd-server-dev \
-      python3-etcd3 h2load:nghttp2-client &&
-    conda_install rclone rclone=1.73
+      python3-etcd3 h2load:nghttp2-client
 }
 
 # Tells the tests where the programs are that were installed outside PATH.

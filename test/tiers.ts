@@ -33,6 +33,7 @@ export function findTestFile(stem: string): string {
 
 /** These start first, so that no run ends with one worker on a long file. */
 export const longestFiles: readonly string[] = [
+  'test/integration/deploy/rollout.test.ts',
   'test/e2e/two-events.test.ts',
   'test/e2e/chaos-modes.test.ts',
   'test/e2e/procedures.test.ts',

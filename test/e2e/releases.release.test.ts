@@ -1,4 +1,4 @@
-// Rolling upgrades from the releases before the previous one, which are built from git.
+// Rolling upgrades from the releases between 0.1.0 and the previous one. releases.test.ts covers those two.
 
 import { afterEach, expect, test } from 'vitest';
 import { formatLevels } from '../../src/kv/format-level.js';
@@ -7,12 +7,6 @@ import { rollingUpgrade } from '../upgrade/rolling-upgrade.js';
 import { cleanUpAll } from './processes.js';
 
 afterEach(cleanUpAll);
-
-test('a cluster of 0.1.0 is upgraded under load, with its client library still connected', async () => {
-  const result = await rollingUpgrade(await buildOf(releases['0.1.0']));
-  expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
-  expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
-});
 
 test('a cluster of 0.2.0 is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases['0.2.0']));

@@ -21,6 +21,12 @@ test('a cluster of the previous release is upgraded under load, with its client 
   });
 });
 
+test('a cluster of 0.1.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.1.0']));
+  expect(result).toMatchObject({ fromLevel: 6, toLevel: formatLevels.max });
+  expect(result.refusedBefore).toEqual(expect.arrayContaining(['raiseRevision', 'large value']));
+});
+
 test('between the first release and this version, a call fails with the side to upgrade', async () => {
   const oldBuild = await buildOf(releases.first);
   const [oldCluster, newCluster] = (await freePorts(2)).map((port) => new MixedCluster([port])) as [

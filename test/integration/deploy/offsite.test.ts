@@ -1,4 +1,4 @@
-// The off-site job without a bucket: its settings, its CronJob and its alert rules. `offsite.release.test.ts` runs it.
+// The off-site job without a bucket: its settings, its CronJob and its alert rules. `offsite-upload.test.ts` runs it.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -19,6 +19,7 @@ import {
   untilPrints,
   type RunningCommand,
 } from '../../e2e/processes.js';
+import { variants } from '../../iterations.js';
 import { freePorts } from '../../ports.js';
 import { until } from '../../waiting.js';
 import { describeWithProgram } from '../programs.js';
@@ -139,11 +140,13 @@ describeWithProgram('rclone', 'the off-site job', (rclone) => {
     expect(readdirSync(local('/var/tmp'))).toEqual([]);
   });
 
-  test.each<[Fault, string]>([
-    [['upload', 'deny'], 'rclone copyto failed'],
-    [['download', 'corrupt'], 'is missing, or differs from the backup'],
-    [['rename', 'deny'], 'rclone moveto failed'],
-  ])('after the fault %j, the job fails and the bucket is unchanged', async (fault, message) => {
+  test.each(
+    variants<[Fault, string]>(
+      [['download', 'corrupt'], 'is missing, or differs from the backup'],
+      [['upload', 'deny'], 'rclone copyto failed'],
+      [['rename', 'deny'], 'rclone moveto failed'],
+    ),
+  )('after the fault %j, the job fails and the bucket is unchanged', async (fault, message) => {
     const earlier = [copyName('20200101T000000000')];
     bucket.add(earlier);
     bucket.fault = fault;
@@ -152,21 +155,22 @@ describeWithProgram('rclone', 'the off-site job', (rclone) => {
     expect([bucket.files(), readdirSync(local('/var/tmp'))]).toEqual([earlier, []]);
   });
 
-  test.each<[string, Variables, string]>([
-    ['no recipient', { KVORUM_BACKUP_RECIPIENTS: '' }, 'would not be encrypted'],
-    ['no client certificate', { KVORUM_CERT: '', KVORUM_CERT_KEY: '', KVORUM_TIMEOUT: '2s' }, 'backup save failed'],
-    ['an rclone that uploads nothing', { RCLONE_DRY_RUN: 'true' }, 'is missing, or differs from the backup'],
-  ])('with %s, the job fails and the bucket is unchanged', async (_name, changes, message) => {
+  test.each(
+    variants<[string, Variables, string]>(
+      ['no recipient', { KVORUM_BACKUP_RECIPIENTS: '' }, 'would not be encrypted'],
+      ['no client certificate', { KVORUM_CERT: '', KVORUM_CERT_KEY: '', KVORUM_TIMEOUT: '2s' }, 'backup save failed'],
+      ['an rclone that uploads nothing', { RCLONE_DRY_RUN: 'true' }, 'is missing, or differs from the backup'],
+    ),
+  )('with %s, the job fails and the bucket is unchanged', async (_name, changes, message) => {
     const earlier = [copyName('20200101T000000000')];
     bucket.add(earlier);
     const { code, stderr } = await startService({ KVORUM_OFFSITE_KEEP: '1', ...changes }).result;
     expect([code, stderr, bucket.files()]).toEqual([1, expect.stringContaining(message), earlier]);
   });
 
-  test.each<[Fault, string]>([
-    [['list', 'deny'], 'rclone lsjson failed'],
-    [['list', 'empty'], 'does not list'],
-  ])('after the fault %j, the job fails and deletes no copy', async (fault, message) => {
+  test.each(
+    variants<[Fault, string]>([['list', 'deny'], 'rclone lsjson failed'], [['list', 'empty'], 'does not list']),
+  )('after the fault %j, the job fails and deletes no copy', async (fault, message) => {
     const earlier = copyName('20200101T000000000');
     bucket.add([earlier]);
     bucket.fault = fault;
@@ -183,23 +187,26 @@ describeWithProgram('rclone', 'the off-site job', (rclone) => {
     expect(finalNames()).toHaveLength(2);
   });
 
-  test.each(['SIGTERM', 'SIGKILL'] as const)('%s during the upload leaves nothing under a final name', async (name) => {
-    const earlier = [copyName('20200101T000000000')];
-    bucket.add(earlier);
-    bucket.fault = ['upload', 'hang'];
-    const job = startService({ KVORUM_OFFSITE_KEEP: '1' });
-    // This server stores an upload while it arrives, as SFTP servers do.
-    await until(() => bucket.files().length === 2, 'the beginning of the upload', job.stderr);
-    expect(finalNames()).toEqual(earlier);
-    const pid = job.child.pid ?? expect.fail();
-    // As under systemd, SIGTERM goes to the script, and SIGKILL to all its processes.
-    process.kill(name === 'SIGTERM' ? pid : -pid, name);
-    const { code, stderr } = await job.result;
-    expect(finalNames()).toEqual(earlier);
-    if (name === 'SIGKILL') return;
-    expect([code, stderr]).toEqual([1, expect.stringContaining('stopped by SIGTERM')]);
-    expect(readdirSync(local('/var/tmp'))).toEqual([]);
-  });
+  test.each(variants<NodeJS.Signals>('SIGTERM', 'SIGKILL'))(
+    '%s during the upload leaves nothing under a final name',
+    async (name) => {
+      const earlier = [copyName('20200101T000000000')];
+      bucket.add(earlier);
+      bucket.fault = ['upload', 'hang'];
+      const job = startService({ KVORUM_OFFSITE_KEEP: '1' });
+      // This server stores an upload while it arrives, as SFTP servers do.
+      await until(() => bucket.files().length === 2, 'the beginning of the upload', job.stderr);
+      expect(finalNames()).toEqual(earlier);
+      const pid = job.child.pid ?? expect.fail();
+      // As under systemd, SIGTERM goes to the script, and SIGKILL to all its processes.
+      process.kill(name === 'SIGTERM' ? pid : -pid, name);
+      const { code, stderr } = await job.result;
+      expect(finalNames()).toEqual(earlier);
+      if (name === 'SIGKILL') return;
+      expect([code, stderr]).toEqual([1, expect.stringContaining('stopped by SIGTERM')]);
+      expect(readdirSync(local('/var/tmp'))).toEqual([]);
+    },
+  );
 
   describeWithProgram('helm', 'as a CronJob', (helm) => {
     test('uploads a copy with the variables and secrets of its pod', async () => {
