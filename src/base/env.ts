@@ -94,8 +94,16 @@ export interface Disk {
    * exists.
    */
   openSync(path: string, options: { create: boolean; readOnly?: boolean }): DiskFile;
-  /** As `openSync` with `create`, then fills it with `bytes` zeros and syncs data and length. */
-  createZeroed(path: string, bytes: number, done: (error: Error | undefined, file: DiskFile | undefined) => void): void;
+  /**
+   * As `openSync` with `create`, then fills it with `bytes` zeros and syncs data and length. That takes many
+   * writes and syncs, and `onProgress` is called between them.
+   */
+  createZeroed(
+    path: string,
+    bytes: number,
+    done: (error: Error | undefined, file: DiskFile | undefined) => void,
+    onProgress?: () => void,
+  ): void;
   existsSync(path: string): boolean;
   /** The sorted names in a directory; empty if it does not exist. */
   listSync(directory: string): string[];

@@ -85,7 +85,7 @@ export function guardDisk(disk: Disk, runGuarded: ErrorBoundary, calls: StorageC
       call<[Error | undefined, DiskFile | undefined]>(
         'creation of',
         path,
-        (end) => disk.createZeroed(path, bytes, end),
+        (end, onProgress) => disk.createZeroed(path, bytes, end, onProgress),
         (error, file) => done(error, file && guardFile(file, runGuarded, calls)),
       ),
     existsSync: (path) => calls.timeBlocking('listing of', path, () => disk.existsSync(path)),

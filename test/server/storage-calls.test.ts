@@ -1,12 +1,16 @@
 // The timing of storage calls, through the error boundary that registers them.
 
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Disk, DoneCallback } from '../../src/base/env.js';
+import { mkdtempSync, rmSync, write, writev, writevSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import type { Disk, DiskFile, DoneCallback } from '../../src/base/env.js';
 import type { StoreManager } from '../../src/kv/store.js';
 import { guardDisk, guardStores } from '../../src/server/error-boundary.js';
 import type { NodeEvent } from '../../src/server/events.js';
 import { systemTimers } from '../../src/server/platform.js';
 import { StorageCalls } from '../../src/server/resources/storage-calls.js';
+import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -64,4 +68,22 @@ test('the opening of a store is hung only once it stops advancing', () => {
   expect([events, calls.warning]).toEqual([[], '']);
   vi.advanceTimersByTime(5_000);
   expect(events).toEqual([{ kind: 'storageCallHung', call: 'opening of the store db', forMs: 5_000 }]);
+});
+
+test('the creation of a segment is not hung while its writes advance', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-calls-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const slowWrite = (...args: Parameters<typeof write>): void => {
+    vi.advanceTimersByTime(1_000);
+    write(...args);
+  };
+  const startedMs = Date.now();
+  const { events, disk } = createWorld(
+    new NodeDisk(directory, { write: slowWrite as typeof write, writev, writevSync }),
+  );
+  const file = await new Promise<DiskFile | undefined>((resolve) =>
+    disk.createZeroed('a', 1_048_576, (_, created) => resolve(created)),
+  );
+  file?.closeSync();
+  expect([events, Date.now() - startedMs]).toEqual([[], 16_000]);
 });

@@ -48,6 +48,7 @@ export class NodeDisk implements Disk {
     path: string,
     bytes: number,
     whenDone: (error: Error | undefined, file: DiskFile | undefined) => void,
+    onProgress?: () => void,
   ): void {
     const done = this.activity.trackOperation(whenDone);
     this.create(path, (openError, descriptor) => {
@@ -56,10 +57,11 @@ export class NodeDisk implements Disk {
         return;
       }
       const file = new NodeFile(path, descriptor, this.syscalls, this.activity);
-      writeZeros(file, bytes, (error) => {
+      const filled: DoneCallback = (error) => {
         if (error !== undefined) file.discard();
         done(error, error === undefined ? file : undefined);
-      });
+      };
+      writeZeros(file, bytes, filled, onProgress);
     });
   }
 

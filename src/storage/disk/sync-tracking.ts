@@ -45,16 +45,17 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
       if (options.create) throwIfFull('create', path);
       return new TrackedFile(disk.openSync(path, options), note(path, options.create));
     },
-    createZeroed: (path, bytes, done) => {
+    createZeroed: (path, bytes, done, onProgress) => {
       const error = fullError('create', path);
       if (error !== undefined) {
         setImmediate(() => done(error, undefined));
         return;
       }
-      disk.createZeroed(path, bytes, (createError, file) => {
+      const created: typeof done = (createError, file) => {
         // The initial zeros do not count as written.
         done(createError, file === undefined ? undefined : new TrackedFile(file, note(path, true)));
-      });
+      };
+      disk.createZeroed(path, bytes, created, onProgress);
     },
     existsSync: (path) => disk.existsSync(path),
     listSync: (directory) => disk.listSync(directory),

@@ -12,8 +12,8 @@ const zeroPieceBytes = 65_536;
 const zeroSyncBytes = 16 * zeroPieceBytes;
 
 /** Durably fills the first `bytes` of a new file with zeros. `done` gets the first error. */
-export function writeZeros(file: DiskFile, bytes: number, done: DoneCallback): void {
-  writeInPieces(file, bytes, zeroPieceBytes, done);
+export function writeZeros(file: DiskFile, bytes: number, done: DoneCallback, onProgress?: () => void): void {
+  writeInPieces(file, bytes, zeroPieceBytes, done, onProgress);
 }
 
 /**
@@ -24,9 +24,16 @@ export function overwriteWithZeros(file: DiskFile, done: DoneCallback): void {
   writeInPieces(file, file.sizeSync(), zeroSyncBytes, done);
 }
 
-function writeInPieces(file: DiskFile, bytes: number, pieceBytes: number, done: DoneCallback): void {
+function writeInPieces(
+  file: DiskFile,
+  bytes: number,
+  pieceBytes: number,
+  done: DoneCallback,
+  onProgress?: () => void,
+): void {
   const zeros = Buffer.alloc(Math.min(pieceBytes, bytes));
   const fill = (offset: number): void => {
+    onProgress?.();
     const piece = zeros.subarray(0, Math.min(zeros.length, bytes - offset));
     file.write(offset, [piece], (writeError) => {
       const end = offset + piece.length;
