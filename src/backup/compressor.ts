@@ -1,32 +1,42 @@
 // Compresses the frames of a backup. Compression runs on the thread pool of the process that writes the file,
 // so the node that reads the store spends no CPU time on compression.
 
-import { deflateRaw } from 'node:zlib';
-import { FrameWriter, type Frame } from './frames.js';
+import { promisify } from 'node:util';
+import { brotliCompress, constants, deflateRaw } from 'node:zlib';
+import { decodeHeaderFrame } from './decoder.js';
+import { brotliFormatVersion, FrameWriter, type Compression, type Frame } from './frames.js';
 
+/**
+ * Brotli takes a quarter of deflate's time for about the same size. Every release that can restore this format level
+ * reads it. Backups of lower levels are deflated, so that they still serve after a rollback.
+ */
+const brotliFormatLevelMin = 11;
+/** The window covers a frame of the usual size. The decoder allocates it for each frame. */
+const brotliWindowBits = 18;
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
 const compressibleBodyBytesMin = 256;
 /** After this many incompressible frames in a row, compression is tried only once per this many frames. */
 const incompressibleFramesMax = 16;
 /**
- * The number of frames that may be deflated while the next frame is read. Together with that next frame, they
+ * The number of frames that may be compressed while the next frame is read. Together with that next frame, they
  * use three of the four pool threads, which leaves one for writes.
  */
 const inFlightFramesDefault = 2;
 
 interface PendingFrame {
   readonly frame: Frame;
-  /** The deflated body; `undefined` if compression is skipped. */
+  /** The compressed body; `undefined` if compression is skipped. */
   readonly compressed: Promise<Uint8Array> | undefined;
 }
 
 export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pendingFrames: PendingFrame[] = [];
+  private compression: Exclude<Compression, 'plain'> = 'deflated';
   private incompressibleFramesInARow = 0;
   private readonly inFlightFramesMax: number;
 
-  /** With `inFlightFramesMax` 0, one frame is deflated at a time and none is held back. */
+  /** With `inFlightFramesMax` 0, one frame is compressed at a time and none is held back. */
   constructor(inFlightFramesMax = inFlightFramesDefault) {
     this.inFlightFramesMax = inFlightFramesMax;
   }
@@ -37,12 +47,12 @@ export class BackupCompressor {
    */
   async compressFrame(frame: Frame): Promise<Uint8Array[]> {
     const { kind, compression, body, frameNumber } = frame;
-    this.writer.formatVersion = frame.version;
+    if (frameNumber === 0) this.chooseFormat(frame);
     const isSkipped =
       this.incompressibleFramesInARow >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
     const isTried =
       kind === 'versions' && compression === 'plain' && body.length >= compressibleBodyBytesMin && !isSkipped;
-    const compressed = isTried ? deflateBody(body) : undefined;
+    const compressed = isTried ? compressBody(body, this.compression) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
     // may never be awaited.
     compressed?.catch(() => undefined);
@@ -53,19 +63,25 @@ export class BackupCompressor {
     return packed;
   }
 
+  private chooseFormat(headerFrame: Frame): void {
+    const usesBrotli = decodeHeaderFrame(headerFrame).formatLevel >= brotliFormatLevelMin;
+    this.compression = usesBrotli ? 'brotli' : 'deflated';
+    this.writer.formatVersion = Math.max(headerFrame.version, usesBrotli ? brotliFormatVersion : 0);
+  }
+
   private write({ kind, compression, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
     if (compressed === undefined) return this.writer.write(kind, body, compression);
     const savesEnough = compressed.length < (body.length * 7) / 8;
     this.incompressibleFramesInARow = savesEnough ? 0 : this.incompressibleFramesInARow + 1;
-    return savesEnough ? this.writer.write(kind, compressed, 'deflated') : this.writer.write(kind, body);
+    return savesEnough ? this.writer.write(kind, compressed, this.compression) : this.writer.write(kind, body);
   }
 }
 
-function deflateBody(body: Uint8Array): Promise<Uint8Array> {
-  // Use the fastest level, because twice the CPU time would save only a tenth of the size. Use one large
-  // chunk, because each chunk costs a round trip to the thread pool.
-  const options = { level: 1, chunkSize: body.length };
-  return new Promise((resolve, reject) => {
-    deflateRaw(body, options, (error, compressed) => (error === null ? resolve(compressed) : reject(error)));
-  });
+/** Uses the fastest levels, because twice the CPU time would save at most a fifth of the size. */
+function compressBody(body: Uint8Array, compression: Exclude<Compression, 'plain'>): Promise<Uint8Array> {
+  // Each chunk of output costs a round trip to the thread pool.
+  const chunkSize = body.length;
+  if (compression === 'deflated') return promisify(deflateRaw)(body, { level: 1, chunkSize });
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 0, [constants.BROTLI_PARAM_LGWIN]: brotliWindowBits };
+  return promisify(brotliCompress)(body, { params, chunkSize });
 }

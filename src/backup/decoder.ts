@@ -2,7 +2,7 @@
 // but the backup is known to be complete only when the totals of the end frame arrive. A caller that acts on
 // earlier parts must be able to roll back.
 
-import { inflateRawSync } from 'node:zlib';
+import { brotliDecompressSync, inflateRawSync } from 'node:zlib';
 import { assertNever } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
 import { incompleteBackupError } from '../kv/backup/integrity.js';
@@ -177,9 +177,10 @@ function decodeBody<Decoded extends object>(frame: Frame, decode: (body: Buffer)
 function unpackBody({ compression, body }: Frame): Buffer | string {
   if (compression === 'plain') return asBuffer(body);
   try {
-    // A body that fits in one chunk is not copied. Deflate shrinks a body about a thousandfold at most.
+    // A body that fits in one chunk is not copied. Few bodies shrink more than a thousandfold.
     const chunkSize = Math.min(bodyBytesTarget, 1_024 * body.length) + 64;
-    return inflateRawSync(body, { maxOutputLength: bodyBytesMax, chunkSize });
+    const decompress = compression === 'brotli' ? brotliDecompressSync : inflateRawSync;
+    return decompress(body, { maxOutputLength: bodyBytesMax, chunkSize });
   } catch {
     return 'a compressed frame cannot be decompressed';
   }

@@ -9,7 +9,7 @@
 //          4  4  length  of the body in bytes
 //          8  4  number  0, 1, 2 …
 //         12  1  kind    header, versions, revisionTimes, end or access
-//         13  1  packing 0: uncompressed; 1: raw deflate (RFC 1951)
+//         13  1  packing 0: uncompressed; 1: raw deflate (RFC 1951); 2: Brotli (RFC 7932), from version 4
 //         14  2  zero
 //         16     body
 
@@ -19,7 +19,8 @@ import { KvorumError } from '../base/errors.js';
 import { isEncrypted } from './age-header.js';
 
 /** Incremented when the meaning of any byte changes. A file with a newer version is rejected. */
-const formatVersionMax = 3;
+const formatVersionMax = 4;
+export const brotliFormatVersion = 4;
 export const backupMagic = Buffer.from('kvorumBK', 'latin1');
 const preambleBytes = 12;
 export const frameHeaderBytes = 16;
@@ -36,7 +37,9 @@ export const frameKinds = { header: 1, versions: 2, revisionTimes: 3, end: 4, ac
 export type FrameKind = keyof typeof frameKinds;
 const frameKindNames = Object.keys(frameKinds) as FrameKind[];
 
-export type Compression = 'plain' | 'deflated';
+/** In the order of their codes. */
+const compressions = ['plain', 'deflated', 'brotli'] as const;
+export type Compression = (typeof compressions)[number];
 
 export interface Frame {
   readonly kind: FrameKind;
@@ -79,7 +82,7 @@ export class FrameWriter {
     bytes.writeUInt32BE(bodyBytes, begin + 4);
     bytes.writeUInt32BE(this.frameCount++, begin + 8);
     bytes[begin + 12] = frameKinds[kind];
-    bytes[begin + 13] = packing === 'deflated' ? 1 : 0;
+    bytes[begin + 13] = compressions.indexOf(packing);
     bytes.writeUInt16BE(0, begin + 14);
     fillBody(bytes.subarray(begin + frameHeaderBytes));
     this.checksum = crc32(bytes.subarray(begin + 4), this.checksum);
@@ -162,8 +165,9 @@ export class FrameReader {
       throw corruptBackupError(this.offset, `frame ${frameNumber} has a checksum mismatch`);
     }
     const kind = frameKindNames.find((name) => frameKinds[name] === bytes[12]);
-    const packing = bytes[13];
-    const isKnown = kind !== undefined && (packing === 0 || packing === 1) && bytes.readUInt16BE(14) === 0;
+    const compression = compressions[bytes.readUInt8(13)];
+    const isInVersion = compression !== 'brotli' || this.formatVersion >= brotliFormatVersion;
+    const isKnown = kind !== undefined && compression !== undefined && isInVersion && bytes.readUInt16BE(14) === 0;
     if (!isKnown || bytes.readUInt32BE(8) !== frameNumber) {
       throw corruptBackupError(this.offset, `frame ${frameNumber} has an unknown kind or is out of order`);
     }
@@ -174,7 +178,7 @@ export class FrameReader {
     const { offset, formatVersion } = this;
     return {
       kind,
-      compression: packing === 1 ? 'deflated' : 'plain',
+      compression,
       body,
       frameNumber,
       offset,

@@ -1,10 +1,13 @@
 // The backup format: data round-trips however the file is chunked, and missing, extra or altered bytes are
 // rejected.
 
+import { brotliCompressSync, constants } from 'node:zlib';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupCompressor } from '../../src/backup/compressor.js';
+import { bodyBytesMax, FrameReader, FrameWriter } from '../../src/backup/frames.js';
+import { encodeHeader } from '../../src/backup/header.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { backupOf, header, partsOf, versionsIn, versionsOf } from './samples.js';
@@ -93,12 +96,19 @@ describe('a backup', () => {
     await expect(packedOf(plain)).rejects.toThrow('1.0 is out of order: it comes after 2.0');
   });
 
-  test('is smaller when compressed, and decodes to the same data', async () => {
-    const plain = backupOf(small);
-    const backup = await packedOf(plain, 100);
-    expect(backup.length).toBeLessThan(plain.length / 1.3);
-    expect(versionsIn(partsOf(backup))).toEqual(versionsIn(partsOf(plain)));
-  });
+  test.each([
+    { formatLevel: 10, version: 1, compression: 'deflated' },
+    { formatLevel: 11, version: 4, compression: 'brotli' },
+  ])(
+    'is smaller when compressed at format level $formatLevel, and decodes to the same data',
+    async ({ formatLevel, ...frame }) => {
+      const plain = backupOf(small, { ...header, formatLevel });
+      const backup = await packedOf(plain, 100);
+      expect([...new FrameReader().push(backup)][1]).toMatchObject(frame);
+      expect(backup.length).toBeLessThan(plain.length / 1.3);
+      expect(versionsIn(partsOf(backup))).toEqual(versionsIn(partsOf(plain)));
+    },
+  );
 });
 
 describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
@@ -123,10 +133,21 @@ describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
       const rotten = Buffer.from(backup);
       rotten[bit >> 3] = (rotten[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       // A higher format version gets its own error, because that file may be intact.
-      const isVersion = bit >> 3 >= 8 && bit >> 3 < 12 && rotten.readUInt32BE(8) > 3;
+      const isVersion = bit >> 3 >= 8 && bit >> 3 < 12 && rotten.readUInt32BE(8) > 4;
       expect([bit, verdictOf(rotten)]).toEqual([bit, isVersion ? 'FORMAT' : 'CORRUPT']);
     }
   });
+});
+
+test.each([
+  [3, 0, 'unknown kind'],
+  [4, bodyBytesMax + 1, 'cannot be decompressed'],
+])('a Brotli frame in format %i that expands to %i bytes is rejected', (version, bytes, problem) => {
+  const writer = new FrameWriter();
+  writer.formatVersion = version;
+  const body = brotliCompressSync(Buffer.alloc(bytes), { params: { [constants.BROTLI_PARAM_QUALITY]: 0 } });
+  const frames = [writer.write('header', encodeHeader(header)), writer.write('versions', body, 'brotli')];
+  expect(() => partsOf(Buffer.concat(frames))).toThrow(problem);
 });
 
 test('frames from another backup or in another order are rejected', () => {

@@ -7,9 +7,14 @@ import { KvorumError } from '../../client/index.js';
 import { syncDirectory } from '../../server/backup/backup-directory.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
+/** Each write waits for a pool thread, so small pieces are collected up to this size. */
+const writeBytesMin = 1_048_576;
+
 export class AtomicFile {
   readonly #path: string;
   readonly #handle: FileHandle;
+  #unwritten: Uint8Array[] = [];
+  #unwrittenBytes = 0;
 
   private constructor(path: string, handle: FileHandle) {
     this.#path = path;
@@ -30,13 +35,17 @@ export class AtomicFile {
     }
   }
 
+  /** The bytes must not change afterwards. An error may surface only in a later call. */
   async write(bytes: Uint8Array): Promise<void> {
-    await this.#withFileError(() => this.#handle.writeFile(bytes));
+    this.#unwritten.push(bytes);
+    this.#unwrittenBytes += bytes.length;
+    if (this.#unwrittenBytes >= writeBytesMin) await this.#withFileError(() => this.#flush());
   }
 
   /** Syncs the file and durably renames it to its final name. */
   async commit(): Promise<void> {
     await this.#withFileError(async () => {
+      await this.#flush();
       await this.#handle.sync();
       if (!(await this.#ownsTemporaryPath())) throw new Error('another process has started writing the same file');
       await rename(temporaryPathFor(this.#path), this.#path);
@@ -50,6 +59,13 @@ export class AtomicFile {
     const isOwn = await this.#ownsTemporaryPath().catch(() => false);
     await this.#handle.close().catch(() => undefined);
     if (isOwn) await rm(temporaryPathFor(this.#path), { force: true });
+  }
+
+  #flush(): Promise<void> {
+    const bytes = Buffer.concat(this.#unwritten);
+    this.#unwritten = [];
+    this.#unwrittenBytes = 0;
+    return this.#handle.writeFile(bytes);
   }
 
   /** Whether the temporary path still refers to this file. Another run may have replaced it. */

@@ -20,7 +20,7 @@ import { VerifiedBackup } from './verified-backup.js';
 import { defineInspectFields } from '../printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
-const flowControlWindowBytes = 1_048_576;
+const flowControlWindowBytes = 4 * 1_048_576;
 /** The size to which the window can grow while the reader keeps up with a distant node. */
 const flowControlWindowBytesMax = 16 * 1_048_576;
 const retryMsMax = 500;
