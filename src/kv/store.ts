@@ -38,6 +38,11 @@ export interface StoreRange {
    * become unspecified characters above U+007F. Only for a range within history.
    */
   readonly inexactKeys?: boolean;
+  /**
+   * The page is one of many that are read in order and soon dropped. A store may end it after any record, and its
+   * values may share one buffer. Only for a range within history, and with `bytesMax`.
+   */
+  readonly isBulk?: boolean;
 }
 
 export interface StoreRecord {

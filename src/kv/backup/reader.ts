@@ -11,7 +11,7 @@ import { recordKinds } from '../record-kinds.js';
 import {
   accessPrefix,
   prefixRange,
-  historyPageRange,
+  historyRangeAfter,
   revisionTimePrefix,
   ttlLeasePrefix,
   versionKey,
@@ -33,6 +33,9 @@ import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
 import type { SavedPart, SavedVersion } from './types.js';
 
+/** A read takes several ticks of the event loop whatever its size. Decoding this much takes about two milliseconds. */
+const pageRecordsMax = 1_024;
+const pageBytesMax = 1_048_576;
 /**
  * The page size when only current versions are wanted. Checking this many versions takes about two
  * milliseconds, as long as decoding a history page.
@@ -101,7 +104,7 @@ export class BackupStateReader {
     }
     const range =
       phase === 'versions'
-        ? historyPageRange(this.position, revision)
+        ? { ...historyRangeAfter(this.position, revision, pageRecordsMax), bytesMax: pageBytesMax, isBulk: true }
         : prefixRange(revisionTimePrefix, this.lastRevisionTimeKey, revisionTimePageRecords);
     const limit = this.currentOnly ? currentOnlyPageRecordsMax : range.limit;
     view.fetchRange({ ...range, limit }, (error, records) => {

@@ -169,7 +169,7 @@ export class SnapshotReader {
       return { ...prefixRange(this.currentTableKind().recordKind.keyOrPrefix, this.lastKey, limit), bytesMax };
     }
     const through = assertDefined(this.revision, 'the revision of the view');
-    return { ...historyRangeAfter(this.position, through, limit), bytesMax };
+    return { ...historyRangeAfter(this.position, through, limit), bytesMax, isBulk: true };
   }
 
   private currentTableKind(): TableKind {

@@ -5,8 +5,8 @@
 export class FieldReader {
   /** Set if a field ran past the end of the record. */
   isPastEnd = false;
+  offset = 0;
   private readonly bytes: Buffer;
-  private offset = 0;
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;

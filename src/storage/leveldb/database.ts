@@ -18,6 +18,13 @@ import type { TableEntry } from './tables.js';
 /** A database without the methods that iterate. Ranges are read through pages.ts, which checks them. */
 export type Database = Omit<ClassicLevel<Buffer, Uint8Array>, 'iterator' | 'keys' | 'values' | 'clear' | 'sublevel'>;
 
+const replayedDatabases = new WeakSet<Database>();
+
+/** Whether an opening has written logs again. Otherwise, all that was written before the last opening is in tables. */
+export function hasReplayedLogs(database: Database): boolean {
+  return replayedDatabases.has(database);
+}
+
 /** Opens the database in `directory`, with buffers as keys and values. After a failure or a crash, it can be retried. */
 export async function openDatabase(
   directory: string,
@@ -80,6 +87,7 @@ async function hasRecovered(directory: string, logs: readonly LogFile[]): Promis
 
 /** Writes the last operation on each key again. That gives the same state whichever batches LevelDB has kept. */
 async function replay(database: Database, logs: readonly LogFile[]): Promise<void> {
+  replayedDatabases.add(database);
   const lastEntries = new Map<string, TableEntry>();
   for (const record of logs.flatMap(({ bytes }) => [...splitRecords(bytes)])) {
     // Only the last batch of a log can be torn (check.ts), and it was never reported as written.

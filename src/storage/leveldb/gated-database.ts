@@ -7,6 +7,7 @@ import type { StoreRange, StoreRecord } from '../../kv/store.js';
 import type { DescriptorReserve } from '../disk/descriptors.js';
 import { toReusedKeyBuffer, type Batch } from './batch.js';
 import { reopenDatabase, type Database } from './database.js';
+import type { HistoryScanner } from './history-scanner.js';
 import type { KnownSpans } from './known-spans.js';
 import { readPage } from './pages.js';
 import { RangeReader, type RangeSource } from './range-reader.js';
@@ -53,6 +54,11 @@ export class GatedDatabase {
 
   range(range: StoreRange): Promise<StoreRecord[]> {
     return this.withSnapshot(() => this.rangeReader?.read(range) ?? readPage(this.database, range));
+  }
+
+  /** Like `range`, but through the scanner where it can serve the page. */
+  scan(scanner: HistoryScanner, range: StoreRange): Promise<StoreRecord[]> {
+    return this.withSnapshot(async () => (await scanner.readPage(range)) ?? readPage(this.database, range));
   }
 
   async getMany(keys: readonly ByteString[]): Promise<(Uint8Array | undefined)[]> {

@@ -40,6 +40,10 @@ export class HistoryHighWaterMark {
     return new HistoryHighWaterMark(visible > deleted ? visible : deleted);
   }
 
+  get key(): ByteString {
+    return this.highestKey;
+  }
+
   /**
    * Records a put of `key`. Returns true if the key is above the frontier, so that the database has never
    * held it.

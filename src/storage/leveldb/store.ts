@@ -32,6 +32,7 @@ import { openDatabase, type Database } from './database.js';
 import { markStoreSnapshotSafe, isStoreSnapshotSafe } from './gate-marker.js';
 import { GatedDatabase } from './gated-database.js';
 import { HistoryHighWaterMark } from './history-frontier.js';
+import { HistoryScanner } from './history-scanner.js';
 import { KnownSpans } from './known-spans.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
 import { totalBytes } from './range-reader.js';
@@ -189,6 +190,7 @@ export class LevelStore implements ClosableStore {
   private readonly databases: PerDatabase<Database>;
   private readonly snapshotSafeDatabases: PerDatabase<GatedDatabase>;
   private readonly highWaterMark: HistoryHighWaterMark;
+  private readonly historyScanner: HistoryScanner;
   private readonly descriptors: DescriptorReserve;
   private readonly compactionGate = new CompactionGate();
   private readonly batches: Batches;
@@ -209,6 +211,7 @@ export class LevelStore implements ClosableStore {
     // Known spans are read by point reads, which cannot be trusted in a store that needs a rebuild.
     const knownSpans = this.needsRebuild ? undefined : new KnownSpans();
     this.snapshotSafeDatabases = { main: new GatedDatabase(main, knownSpans), history: new GatedDatabase(history) };
+    this.historyScanner = new HistoryScanner(history);
     this.batches = createBatches(databases, knownSpans);
     this.descriptors = descriptors;
     this.reclaimer = new SpaceReclaimer({
@@ -262,7 +265,8 @@ export class LevelStore implements ClosableStore {
     this.isWriting = true;
     const finish = (error: Error | undefined): void => {
       this.isWriting = false;
-      if (error !== undefined) this.writeError = this.storeError('write to', error);
+      if (error === undefined) this.historyScanner.onChangesWritten(this.highWaterMark.key);
+      else this.writeError = this.storeError('write to', error);
       done(this.writeError);
     };
     const pauseUntilMs = isAwaited ? -Infinity : performance.now() + skipPausesAfterMs;
@@ -319,6 +323,8 @@ export class LevelStore implements ClosableStore {
   }
 
   private async readRange(range: StoreRange): Promise<StoreRecord[]> {
+    if (range.isBulk === true && !this.needsRebuild)
+      return await this.snapshotSafeDatabases.history.scan(this.historyScanner, range);
     const parts = splitByDatabase(range).map(({ name, start, end }) =>
       this.snapshotSafeDatabases[name].range({ ...range, start, end }),
     );
@@ -401,6 +407,7 @@ export class LevelStore implements ClosableStore {
       }
       if (operation.type === 'delete') {
         historyDeletions.add(operation);
+        this.historyScanner.recordChange(operation.key);
         const frontierRecord = this.highWaterMark.recordDeletion(operation.key);
         if (frontierRecord !== undefined) historyDeletions.add(frontierRecord);
         const needsSample = this.reclaimer.needsRecordSizeSample(history.isSlow);
@@ -409,7 +416,10 @@ export class LevelStore implements ClosableStore {
         continue;
       }
       hasHistory = true;
-      if (!this.highWaterMark.advance(operation.key)) overwritesHistory = true;
+      if (!this.highWaterMark.advance(operation.key)) {
+        overwritesHistory = true;
+        this.historyScanner.recordChange(operation.key);
+      }
       piece.add(operation);
       if (piece.bytes >= pieceBytes) await writePiece();
     }

@@ -10,16 +10,16 @@ import { crc32c, FieldReader, unmaskCrc } from './bytes.js';
 const footerBytes = 48;
 const tableMagic = 0xdb47_7524_8b80_fb57n;
 /** The size of the trailer after each block, which holds the compression type and the checksum. */
-const trailerBytes = 5;
+export const trailerBytes = 5;
 /** Bytes per read. Verifying this much takes about a millisecond. */
 const readBytesMax = 262_144;
 /**
  * The size of the suffix after each key, which holds the kind and sequence number of the operation that wrote
  * the key.
  */
-const keySuffixBytes = 8;
-const deletionEntryKind = 0;
-const noCompression = 0;
+export const keySuffixBytes = 8;
+export const deletionEntryKind = 0;
+export const noCompression = 0;
 
 interface BlockHandle {
   readonly offset: number;
@@ -67,6 +67,28 @@ export async function checkBlocks(
   } finally {
     await file.close();
   }
+}
+
+/** The data blocks of a table, in key order. */
+export interface TableIndex {
+  readonly blocks: readonly BlockHandle[];
+  /** For each block, a key that is at least its last key and at most the first key of the next block. */
+  readonly upperBounds: readonly ByteString[];
+}
+
+/** Rejects if the index is unreadable or corrupt. */
+export async function readTableIndex(file: FileHandle, fileBytes: number): Promise<TableIndex> {
+  const fields = new FieldReader(await read(file, { offset: fileBytes - footerBytes, bytes: footerBytes }));
+  // The first handle is that of the metaindex.
+  readHandle(fields);
+  const blocks: BlockHandle[] = [];
+  const upperBounds: ByteString[] = [];
+  const problem = await visitBlock({ file, fileBytes }, readHandle(fields), (key, handle) => {
+    upperBounds.push(key.slice(0, -keySuffixBytes));
+    blocks.push(readHandle(new FieldReader(handle)));
+  });
+  if (problem !== undefined) throw new Error(problem);
+  return { blocks, upperBounds };
 }
 
 /** One operation on a key. */
