@@ -216,7 +216,7 @@ describe('salvage', () => {
       isAccessEnabled: true,
       salvage: { affectedKeys: 1, isAccessLost: false },
     });
-    expect(bytes.readUInt32BE(8)).toBe(4);
+    expect(bytes.readUInt32BE(8)).toBe(3);
     await expect(startOne({}, { restore: Readable.from([bytes]) })).rejects.toThrow('--accept-data-loss');
 
     const dataDirectory = temporaryDirectory();

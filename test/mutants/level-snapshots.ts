@@ -9,6 +9,7 @@ const writer = 'server/replica/store-writer.ts';
 const rebuild = 'server/lifecycle/store-rebuild.ts';
 
 const onLevel = (name: string): TestReference => ['test/storage/leveldb-snapshots.test.ts', name];
+const ofScans = (name: string): TestReference => ['test/storage/leveldb-history-scanner.test.ts', name];
 const ofPins = (name: string): TestReference => ['test/server/history-pins.test.ts', name];
 const ofRebuild = (name: string): TestReference => ['test/server/store-rebuild.test.ts', name];
 const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');
@@ -39,6 +40,22 @@ export const levelSnapshotMutants: readonly Mutant[] = [
     'history that is written again counts as new',
     [store, 'overwritesHistory = true;', 'overwritesHistory = false;'],
     newestValue,
+  ),
+  mutant(
+    'LS5a',
+    'a scan misses deletions that are in no table yet',
+    [
+      store,
+      'historyDeletions.add(operation);\n        this.historyScanner.recordChange(operation.key);',
+      'historyDeletions.add(operation);',
+    ],
+    ofScans('a scan merges overlapping tables'),
+  ),
+  mutant(
+    'LS5b',
+    'a scan trusts tables that lack forgotten deletions',
+    ['storage/leveldb/history-scanner.ts', ' && this.forgottenAtKey < this.listing.lastKey', ''],
+    ofScans('a scan omits more deletions than are remembered'),
   ),
   mutant(
     'LS6',
