@@ -24,7 +24,6 @@ import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
-import type { KvorumError } from '../../src/base/errors.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
