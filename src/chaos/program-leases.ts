@@ -78,15 +78,18 @@ export class ProgramLeases {
 
   /**
    * How long such a holding usually lasts, or `undefined` if fewer than `samplesMin` have ended. A name that is too new,
-   * such as that of a lock for one order, is estimated from the other names. The estimate is the upper quartile, which
-   * ignores both the few holdings that a fault prolonged and the brief ones of another program.
+   * such as that of a lock for one order, is estimated from the other names. The upper quartile ignores both the few
+   * holdings that a fault prolonged and the brief ones of another program. A slow cluster only ever adds time, so the
+   * estimate is the shortest holding that lasted at least half as long as that.
    */
   estimateDurationMs({ name, isLock }: Holding, samplesMin: number): number | undefined {
     const ended = isLock ? this.endedLocks : this.endedOthers;
     const sameName = ended.filter((other) => other.name === name);
     const samples = (sameName.length >= samplesMin ? sameName : ended).slice(-samplesMax);
     if (samples.length < samplesMin) return undefined;
-    return samples.map(({ durationMs }) => durationMs).sort((a, b) => b - a)[Math.floor(samples.length / 4)];
+    const durationsMs = samples.map(({ durationMs }) => durationMs).sort((a, b) => b - a);
+    const upperQuartileMs = durationsMs[Math.floor(samples.length / 4)] ?? 0;
+    return durationsMs.findLast((durationMs) => durationMs >= upperQuartileMs / 2);
   }
 
   /** Records a put or delete. `leaseId` is 0 for a delete, and for a put without a lease. */

@@ -25,6 +25,8 @@ interface Holder {
   readonly lock?: string;
   /** It releases the lock after holding it for this long. */
   readonly holdMs?: number;
+  /** The durations of its first holdings, in place of `holdMs`. */
+  readonly firstHoldsMs?: readonly number[];
   readonly fromMs?: number;
   /** Its first lease is granted a second after the process that requested it has exited. */
   readonly hasLateGrant?: true;
@@ -110,7 +112,7 @@ class Model {
         atMs: nowMs,
         heldMs: lease.heldMs,
       });
-    if (!isExpired && lease.heldMs < holdMs) return;
+    if (!isExpired && lease.heldMs < (lease.holder.firstHoldsMs?.[lease.id - 1] ?? holdMs)) return;
     this.leases = this.leases.filter((other) => other !== lease);
     if (!this.leases.some(({ key }) => key === lease.key)) this.tracker.onKeyChanged(lease.key, 0, nowMs * 1e6);
   }
@@ -299,6 +301,14 @@ test('services without a lease get exactly the planned faults', async () => {
 
 describe('a paced plan', () => {
   const paced = { isPaced: true, faults: ['clients', 'kill', 'isolate', ...appFaults] } as const;
+
+  test('times the pause by the later holdings of a service that starts slowly', async () => {
+    const holder = { ...lockHolder, fromMs: 8_000, firstHoldsMs: [2_700, 1_500], holdMs: 800 };
+    const { losses } = await run([holder], { isPaced: true, faults: ['kill', 'app-pause'] });
+    expect(losses).toHaveLength(1);
+    expect(losses[0]?.heldMs).toBeGreaterThanOrEqual(100);
+    expect(losses[0]?.heldMs).toBeLessThanOrEqual(250);
+  });
 
   test.each([1, 2, 3])('outlasts a lock, kills often, and has one fault at a time: seed %i', async (seed) => {
     const { records, outlasting, untested } = await run([lockHolder], { ...paced, seed });

@@ -38,6 +38,11 @@ const pauseDelayMsMax = 1_500;
 const longHoldingMsMin = 4_000;
 /** After searching for this long, one short holding is enough of a sample. Before that, it takes two. */
 const samplingMsMax = 3_000;
+/**
+ * On a busy machine, a program's first holdings take several times as long as its later ones. A paced plan therefore
+ * first waits this long for more samples.
+ */
+const pacedWarmUp = { samplesMin: 8, waitMsMax: 6_000 } as const;
 /** The links are cut this long after the pause, so that the service has the responses to its earlier requests. */
 const cutDelayMs = 500;
 /** A holding that ends at most this long before the estimated deadline has expired. */
@@ -260,7 +265,7 @@ export class LeaseFaults {
     const searchStartNs = this.nowNs();
     // A lease that a service left behind can block its lock for a whole TTL.
     const orphansEndNs = this.orphansRenewedUntilNs(searchStartNs) + (this.wanted?.holding.lease.ttlMs ?? 0) * 1e6;
-    let searchEndNs = Math.max(searchStartNs, orphansEndNs) + searchMsMax * 1e6;
+    let searchEndNs = Math.max(this.warmUpEndNs(searchStartNs), orphansEndNs) + searchMsMax * 1e6;
     for (let attempt = 0; attempt < attemptsMax;) {
       const holding = await this.waitForHolding(isOpen, searchStartNs, searchEndNs);
       if (holding === undefined) break;
@@ -288,9 +293,20 @@ export class LeaseFaults {
     return Math.max(lastAppExitNs, Math.min(lastAppExitNs + lateRequestMsMax * 1e6, searchStartNs));
   }
 
+  private warmUpEndNs(searchStartNs: number): number {
+    const endNs = searchStartNs + pacedWarmUp.waitMsMax * 1e6;
+    // A short run needs its time for the fault itself.
+    const hasTime = this.fits(this.wanted?.holding.lease.ttlMs ?? 0, endNs + searchMsMax * 1e6);
+    return this.options.isPaced && hasTime ? endNs : searchStartNs;
+  }
+
+  private countSamplesNeeded(searchStartNs: number): number {
+    if (this.nowNs() < this.warmUpEndNs(searchStartNs)) return pacedWarmUp.samplesMin;
+    return this.nowNs() < searchStartNs + samplingMsMax * 1e6 ? 2 : 1;
+  }
+
   private choosePauseDelayMs(holding: Holding, searchStartNs: number): number {
-    const samplesMin = this.nowNs() < searchStartNs + samplingMsMax * 1e6 ? 2 : 1;
-    const usualMs = this.options.leases.estimateDurationMs(holding, samplesMin);
+    const usualMs = this.options.leases.estimateDurationMs(holding, this.countSamplesNeeded(searchStartNs));
     return usualMs === undefined ? longHoldingMsMin : Math.min(pauseDelayMsMax, usualMs * pauseDelayShare);
   }
 
