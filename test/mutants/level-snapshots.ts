@@ -49,13 +49,13 @@ export const levelSnapshotMutants: readonly Mutant[] = [
       'historyDeletions.add(operation);\n        this.historyScanner.recordChange(operation.key);',
       'historyDeletions.add(operation);',
     ],
-    ofScans('a scan merges overlapping tables'),
+    ofScans('a scan merges overlapping tables with the changes that are in no table yet'),
   ),
   mutant(
     'LS5b',
     'a scan trusts tables that lack forgotten deletions',
     ['storage/leveldb/history-scanner.ts', ' && this.forgottenAtKey < this.listing.lastKey', ''],
-    ofScans('a scan omits more deletions than are remembered'),
+    ofScans('a scan omits more deletions than are remembered: [9000]'),
   ),
   mutant(
     'LS6',
