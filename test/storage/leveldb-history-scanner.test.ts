@@ -136,3 +136,28 @@ test('a table that is gone or has a malformed block is left to an iterator', asy
   vi.advanceTimersByTime(1_000);
   expect(await checkScan()).toBe(1);
 });
+
+test('a corrupt key outside the scanned range is not skipped', async () => {
+  await write(revisions(0x101, 200), 'v'.repeat(1_000));
+  await restart();
+  const history = join(directory, 'history');
+  const path = join(history, readdirSync(history).find((name) => name.endsWith('.ldb')) ?? '');
+  const bytes = readFileSync(path);
+  // Only the first key of a block is stored whole.
+  const keyAt = bytes.indexOf(versionKey(0x101, 0).slice(0, 9), 40_000, 'latin1');
+  bytes[keyAt + 8] ^= 0x10;
+  // LevelDB goes on reading the original, so the iterator that takes over returns every record.
+  rmSync(path);
+  writeFileSync(path, bytes);
+  expect(await checkScan()).toBeLessThan(1);
+});
+
+test('a page among deleted records does not keep them in memory', async () => {
+  await write(revisions(1, 1_000), 'v'.repeat(1_000));
+  await restart();
+  await write(revisions(2, 998));
+  const range = { start: 'V/', end: 'V0', limit: 2_000, bytesMax: 2_000_000, reverse: false, isBulk: true };
+  const page = await promisify(store.fetchRange.bind(store))(range);
+  expect(page).toHaveLength(2);
+  for (const { value } of page) expect(value.buffer.byteLength).toBeLessThanOrEqual(2 * Buffer.poolSize);
+});

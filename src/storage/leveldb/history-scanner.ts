@@ -8,8 +8,8 @@
 // nothing. The caller then uses an iterator, which alone reports corruption.
 
 import { join } from 'node:path';
-import { lowerBound, type ByteString } from '../../base/bytes.js';
-import type { StoreRange, StoreRecord } from '../../kv/store.js';
+import { copyToPooled, lowerBound, type ByteString } from '../../base/bytes.js';
+import { totalRecordBytes, type StoreRange, type StoreRecord } from '../../kv/store.js';
 import { hasReplayedLogs, type Database } from './database.js';
 import { historyKeyBytes, HistoryTable } from './history-table.js';
 import { readThreads } from './read-threads.js';
@@ -22,6 +22,7 @@ const generationKeys = 4_096;
 const listingIntervalMs = 1_000;
 /** The tables whose index is cached. A page that overlaps more is left to an iterator. */
 const indexedTablesMax = 16;
+const readBytesMin = 65_536;
 
 interface Listing {
   /** Sorted by their first keys. */
@@ -35,6 +36,8 @@ const emptyListing: Listing = { tables: [], lastKey: '' };
 export class HistoryScanner {
   private readonly database: Database;
   private listing = emptyListing;
+  /** The mean size of the last page's records. */
+  private lastRecordBytes = Infinity;
   private listedMs = -Infinity;
   /** By table number, least recently used first. */
   private readonly indexedTables = new Map<number, HistoryTable>();
@@ -77,7 +80,9 @@ export class HistoryScanner {
     const changedKeys = (this.sortedChanges ??= [...new Set([...this.olderChanges.keys, ...this.newerChanges])].sort());
     try {
       const records = await readThreads.run(() => this.readListed(listing, changedKeys, range));
-      return records.length === 0 ? undefined : records.slice(0, range.limit);
+      if (records.length === 0) return undefined;
+      this.lastRecordBytes = totalRecordBytes(records) / records.length;
+      return copyIfSparse(records.slice(0, range.limit));
     } catch {
       // Usually a compaction has deleted a table.
       this.listing = emptyListing;
@@ -107,6 +112,8 @@ export class HistoryScanner {
     changedKeys: readonly ByteString[],
     { start, end: rangeEnd, limit, bytesMax = Infinity }: StoreRange,
   ): Promise<StoreRecord[]> {
+    // Small records reach the limit on their number long before the one on bytes.
+    const readBytes = Math.min(bytesMax, Math.max(readBytesMin, limit * this.lastRecordBytes));
     // The page ends where the first of its tables reaches a limit, so every table is read up to that key.
     let end = rangeEnd;
     const endAfter = (key: ByteString | undefined): void => {
@@ -120,7 +127,7 @@ export class HistoryScanner {
       const table = await this.indexTable(listed);
       tables.push(table);
       endAfter(listed.lastKey);
-      endAfter(table.keyAfterBytes(start, bytesMax));
+      endAfter(table.keyAfterBytes(start, readBytes));
     }
     let entries: TableEntry[] = [];
     for (const table of tables) {
@@ -145,16 +152,28 @@ export class HistoryScanner {
     }));
   }
 
-  private async indexTable({ number, bytes }: ListedTable): Promise<HistoryTable> {
+  private async indexTable(listed: ListedTable): Promise<HistoryTable> {
+    const { number } = listed;
     const { indexedTables } = this;
     const path = join(this.database.location, `${String(number).padStart(6, '0')}.ldb`);
-    const table = indexedTables.get(number) ?? (await HistoryTable.index(path, bytes));
+    const table = indexedTables.get(number) ?? (await HistoryTable.index(path, listed));
     indexedTables.delete(number);
     indexedTables.set(number, table);
     const [oldest = number] = indexedTables.keys();
     if (indexedTables.size > indexedTablesMax) indexedTables.delete(oldest);
     return table;
   }
+}
+
+/**
+ * A value keeps its whole read in memory, but callers count only the bytes of their records. So the values are copied
+ * if most of what was read is deleted or lies beyond the page.
+ */
+function copyIfSparse(records: StoreRecord[]): StoreRecord[] {
+  let retainedBytes = 0;
+  for (const buffer of new Set(records.map(({ value }) => value.buffer))) retainedBytes += buffer.byteLength;
+  if (retainedBytes <= 2 * totalRecordBytes(records)) return records;
+  return records.map(({ key, value }) => ({ key, value: copyToPooled(value) }));
 }
 
 /** Merges two ascending lists, and keeps the newer entry of a key that is in both. */

@@ -21,7 +21,7 @@ export interface TableOverlap {
 const tablePattern = /^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/gm;
 /**
  * LevelDB escapes only unprintable bytes, and not the backslash. A key that spells such an escape is therefore
- * misread. That can cost a needless compaction or postpone one, but the bounds are used for nothing else.
+ * misread. That can cost a needless compaction or postpone one. history-scanner.ts detects such a key by its length.
  */
 const escapePattern = /\\x([0189a-f][0-9a-f]|7f)/g;
 
