@@ -18,7 +18,7 @@ const nowMs = 1_900_000_000_000;
 const raisedBy = 2 ** 32 + (nowMs / 1_000) * 2 ** 20;
 
 /** `batchBytes` is the size of the restore's batches. */
-function restore({ state, parts }: Saved, batchBytes = 1_000): { store: FakeStore; restored: RestoredState } {
+function restore({ state, parts }: Saved, batchBytes = 10_000): { store: FakeStore; restored: RestoredState } {
   const store = new FakeStore();
   const writer = new RestoreWriter(store, state, nowMs, currentFormatSupport);
   for (const part of parts) {
@@ -56,13 +56,20 @@ const withoutLease = (records: readonly KeyRecord[]): KeyRecord[] => records.fil
 const versionsIn = ({ parts }: Saved): SavedVersion[] =>
   parts.flatMap((part) => (part.kind === 'versions' ? part.versions : []));
 
+test('the size of a batch counts the objects of small versions', () => {
+  const saved = save(leasedBench().store);
+  const writer = new RestoreWriter(new FakeStore(), saved.state, nowMs, currentFormatSupport);
+  for (const part of saved.parts) writer.addPart(part);
+  expect(writer.batchBytes / versionsIn(saved).length).toBeGreaterThan(500);
+});
+
 describe('a restored store', () => {
   test('loads and shows every original revision, for any batch size', () => {
     const property = fc.property(
       entriesOf,
       fc.array(fc.boolean(), { minLength: 25, maxLength: 25 }),
       fc.nat(3),
-      fc.constantFrom(1, 300, 1_000_000),
+      fc.constantFrom(1, 4_000, 1_000_000),
       (entries: EntryToApply[], groups, removals, batchBytes) => {
         const source = storeOf(
           entries,

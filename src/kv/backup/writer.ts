@@ -68,6 +68,9 @@ export const revisionBumpStep = revisionBumpUnit;
  */
 export const clusterTimeJumpMs: number = kvLimits.sessionTtlMs + kvLimits.sessionAheadMsMax + 1;
 
+/** The heap that a pending version takes beside its bytes. With small values, it is most of a batch. */
+const versionObjectBytes = 768;
+
 /** The state of the store once the restore is complete. The log of the new cluster begins after `index`. */
 export type RestoredState = Pick<SavedState, 'index' | 'term' | 'revision' | 'formatLevel' | 'clusterTimeMs'>;
 
@@ -161,7 +164,7 @@ export class RestoreWriter {
     return this.keyCounts;
   }
 
-  /** The estimated size of the pending batch. */
+  /** The estimated memory of the pending batch. */
   get batchBytes(): number {
     return this.pendingBytes;
   }
@@ -331,7 +334,7 @@ export class RestoreWriter {
     this.dataBytes += dataGrowthBytes(key, replaced, next);
     const record = encodeVersion(next);
     this.operations.push({ type: 'put', key: versionKey(revision, sub), value: record });
-    this.pendingBytes += record.length + key.length;
+    this.pendingBytes += record.length + key.length + versionObjectBytes;
     this.changesByKey.set(key, { previousLatestMeta, latestMeta: withHeadLinks(next, headLinks), savedHash });
   }
 

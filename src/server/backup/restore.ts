@@ -19,7 +19,7 @@ export interface RestoreOptions {
   readonly formatSupport: FormatSupport;
   /** The current wall-clock time on this machine. */
   readonly wallTimeMs: number;
-  /** Bytes of records per write batch. Default 16 MiB. */
+  /** The memory of one write batch. Default 16 MiB. */
   readonly batchBytesMax?: number;
   /** Allows a salvaged backup. Default `false`. */
   readonly acceptDataLoss?: boolean;
