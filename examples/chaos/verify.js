@@ -14,12 +14,14 @@ async function readBooks() {
   return { orders, shipments, placed, backlog, invoices };
 }
 
-// The service gets some time to ship the last orders.
-const deadline = AbortSignal.timeout(20_000);
+// The service gets some time to ship the last orders, and more while it is still shipping.
+let deadlineMs = performance.now() + 20_000;
 let books = await readBooks();
-while (books.shipments < books.orders && !deadline.aborted) {
+while (books.shipments < books.orders && performance.now() < deadlineMs) {
   await kv.clock.sleep(500);
+  const shippedBefore = books.shipments;
   books = await readBooks();
+  if (books.shipments > shippedBefore) deadlineMs = Math.max(deadlineMs, performance.now() + 3_000);
 }
 await kv.close();
 
