@@ -59,7 +59,7 @@ export function checkNotMemberDirectory(disk: Disk): void {
   if (readClusterRecord(disk) !== undefined) {
     throw new KvorumError(
       'CONFIG',
-      'the data directory already belongs to a cluster member: restore into an empty directory, or omit --restore to start the node on its existing data',
+      'the data directory already belongs to a cluster member: restore into an empty directory, or run kvorum start without --restore to use its existing data',
     );
   }
   if (readCurrentFile(disk) !== undefined || walExists(disk, initialCurrentFile.log)) {
