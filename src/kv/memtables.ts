@@ -23,7 +23,7 @@ import {
 import { CountCache } from './counts/count-cache.js';
 import { DeletedSpans } from './deleted-spans.js';
 import { KeyCache } from './key-cache.js';
-import { PointReader, type Lookup } from './point-reader.js';
+import { PointReader, stopIfSlow, type Lookup, type SlowRead } from './point-reader.js';
 import { PrefixCache } from './prefix-cache.js';
 import { RangeCache, type LiveRecord } from './range-cache.js';
 import { compareKeys, Memtable } from './memtable.js';
@@ -186,12 +186,17 @@ export class Memtables {
    * `undefined` if it has neither. Reads the store at most twice.
    */
   latestMeta(key: ByteString): LatestKeyMeta | undefined {
+    return stopIfSlow(this.tryLatestMeta(key));
+  }
+
+  /** See `PointReader.tryGet`. */
+  tryLatestMeta(key: ByteString): LatestKeyMeta | undefined | SlowRead {
     const cached = this.keyCache.get(key);
     if (cached !== undefined) return cached;
     if (this.absentKeys.has(key)) return undefined;
     const head = this.latestMetaInMemory(key) ?? this.latestMetaInStore(key);
     // Repeated lookups would make a key that is used once look like part of the working set.
-    if (this.reader.isPrefetching) return head;
+    if (head === 'slow' || this.reader.isPrefetching) return head;
     if (head !== undefined) this.keyCache.set(key, head);
     else if (this.absentKeyLimit > 0) {
       if (this.absentKeys.size === this.absentKeyLimit) this.absentKeys.clear();
@@ -200,11 +205,13 @@ export class Memtables {
     return head;
   }
 
-  /** The record for a live `head` that was just looked up. Throws CORRUPT. */
-  readRecordForLatestMeta(key: ByteString, head: LatestKeyMeta): KeyRecord {
+  /** The record for a live `head` that was just looked up. Throws CORRUPT. See `PointReader.tryGet`. */
+  tryReadRecord(key: ByteString, head: LatestKeyMeta): KeyRecord | SlowRead {
     const cached = this.cachedRecord(key, head);
     if (cached !== undefined) return cached;
-    const found = verifyAgainstLatestMeta(head, this.readVersion(key, head.modRevision, head.sub));
+    const version = this.tryReadVersion(key, head.modRevision, head.sub);
+    if (version === 'slow') return version;
+    const found = verifyAgainstLatestMeta(head, version);
     this.keyCache.setValue(key, head, found.value);
     return toKeyRecord(found);
   }
@@ -223,10 +230,7 @@ export class Memtables {
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
   readVersion(key: ByteString, revision: Revision, sub: number): Version {
-    return (
-      this.versionAtInMemory(revision, sub) ??
-      decodeVersion(this.reader.get(versionKey(revision, sub)), key, revision, sub)
-    );
+    return stopIfSlow(this.tryReadVersion(key, revision, sub));
   }
 
   /**
@@ -357,13 +361,21 @@ export class Memtables {
     return undefined;
   }
 
-  private latestMetaInStore(key: ByteString): LatestKeyMeta | undefined {
+  private tryReadVersion(key: ByteString, revision: Revision, sub: number): Version | SlowRead {
+    const version = this.versionAtInMemory(revision, sub);
+    if (version !== undefined) return version;
+    const record = this.reader.tryGet(versionKey(revision, sub));
+    return record === 'slow' ? record : decodeVersion(record, key, revision, sub);
+  }
+
+  private latestMetaInStore(key: ByteString): LatestKeyMeta | undefined | SlowRead {
     const storeKey = liveKey(key);
-    const record = this.reader.get(storeKey);
+    const record = this.reader.tryGet(storeKey);
+    if (record === 'slow') return record;
     if (record !== undefined) return decodeLive(record, storeKey);
     const deletedKey = tombstoneKey(key);
-    const tombstone = this.reader.get(deletedKey);
-    return tombstone === undefined ? undefined : decodeTombstone(tombstone, deletedKey);
+    const tombstone = this.reader.tryGet(deletedKey);
+    return tombstone === undefined || tombstone === 'slow' ? tombstone : decodeTombstone(tombstone, deletedKey);
   }
 
   /**

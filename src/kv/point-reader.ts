@@ -28,6 +28,12 @@ const fetchKeysMin = 4;
 /** A shared instance, because capturing a stack trace would cost more than the lookup. */
 const wouldBlockError = new Error('a lookup needs a record from a slow store');
 
+/** Stops the current lookup if a part of it has returned `'slow'`. */
+export function stopIfSlow<T>(result: T | SlowRead): T {
+  if (result === 'slow') throw wouldBlockError;
+  return result;
+}
+
 export class PointReader {
   /** Set when a read has blocked on a slow store. A loop of lookups should then yield to the event loop. */
   hasBlocked = false;
@@ -56,18 +62,29 @@ export class PointReader {
   }
 
   get(key: ByteString): Uint8Array | undefined {
+    return stopIfSlow(this.tryGet(key));
+  }
+
+  /**
+   * Like `get`, but returns `'slow'` instead of stopping the lookup, which must then return that at once. The most
+   * frequent lookups use this, because an exception costs several times as much as a read.
+   */
+  tryGet(key: ByteString): Uint8Array | undefined | SlowRead {
     const { store } = this;
     for (const records of this.prefetches) if (records.has(key)) return records.get(key);
     if (this.mode !== 'blocking' && store.isSlow?.(key) === true) {
       this.missingKey = key;
-      throw wouldBlockError;
+      return 'slow';
     }
     const record = store.getSync(key);
     if (this.mode === 'blocking' && store.isSlow?.(key) === true) this.hasBlocked = true;
     return record;
   }
 
-  /** Runs a lookup, unless it needs a record that is slow to read. Within another lookup, it stops that one. */
+  /**
+   * Runs a lookup, unless it needs a record that is slow to read. Within another lookup, it then either stops that one
+   * or returns `'slow'`, which that one must return too.
+   */
   withoutBlocking<T>(lookup: () => T): T | SlowRead {
     return this.mode === 'blocking' ? this.run('nonBlocking', lookup) : lookup();
   }

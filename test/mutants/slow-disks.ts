@@ -45,7 +45,7 @@ export const slowDiskMutants: readonly Mutant[] = [
     id: 'SLOW6',
     name: 'a paused thread counts as a slow disk',
     test: onStorage('ignores pauses of the thread, minor page faults, and the time to copy large values'),
-    edits: [{ file: 'storage/leveldb/slow-reads.ts', find: '!this.pollForNewDiskReads() &&', replace: 'false &&' }],
+    edits: [{ file: 'storage/leveldb/slow-reads.ts', find: '!hasReadDisk &&', replace: 'false &&' }],
   },
   {
     id: 'SLOW7',

@@ -97,6 +97,14 @@ test('reads an empty database, keys that are not ASCII, and a range of many page
   expect(scanned).toEqual(keys);
 });
 
+test('a page with keys that are not ASCII is exact, and only the first one is read twice', async () => {
+  const keys = ['b', 'c\xc3\xa9', 'c\xff'];
+  await put(keys);
+  const openIterator = vi.spyOn(internals, '_iterator');
+  for (let count = 0; count < 5; count++) expect(await keysIn({})).toEqual(keys);
+  expect(openIterator).toHaveBeenCalledTimes(6);
+});
+
 test('inexact keys keep their ASCII bytes, and the bounds of their range stay exact', async () => {
   await put(['V/\x80', 'V/\xc3\0', 'V/\xc3\xa9\0', 'V/\xf0\x9f\0\x7f', 'V/\xff']);
   const keys = await keysIn({ start: 'V/\x81', end: 'V/\xfe', inexactKeys: true });

@@ -180,7 +180,7 @@ describe('a gap of deleted keys', () => {
   });
 });
 
-test('reads that only seem slow record at most one span in 20 ms', async () => {
+test('reads that only seem slow record at most one span in 100 ms', async () => {
   const database = createGaps(3);
   database.delayMs = 3;
   const add = vi.spyOn(database.spans, 'add');

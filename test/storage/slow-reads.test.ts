@@ -1,8 +1,9 @@
 // When a database counts as slow, and how many pool threads its reads may take.
 
+import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { ReadThreads } from '../../src/storage/leveldb/read-threads.js';
-import { SlowReadDetector } from '../../src/storage/leveldb/slow-reads.js';
+import { getThreadDiskReadCount, SlowReadDetector } from '../../src/storage/leveldb/slow-reads.js';
 
 function createDisk() {
   const state = { nowMs: 0, activity: 0 };
@@ -37,6 +38,26 @@ describe('the detector of slow reads', () => {
     for (let count = 0; count < 100; count++) read(0.3);
     for (let count = 0; count < 100; count++) read(4, 4_194_304);
     expect(detector.isSlow).toBe(false);
+  });
+
+  test.each([
+    ['ignores a pause while only other threads read from the disk', 0, false],
+    ['counts a long read if its own thread has read from the disk', 1, true],
+    ["counts a long read if the thread's disk reads cannot be determined", undefined, true],
+  ])('%s', (_, threadCountAfter, isSlow) => {
+    let processCount = 0;
+    const detector = new SlowReadDetector({
+      nowMs: () => 0,
+      diskReadCount: () => processCount,
+      threadDiskReadCount: () => (processCount === 0 ? 0 : threadCountAfter),
+    });
+    processCount++;
+    detector.recordRead(5, 100);
+    expect(detector.isSlow).toBe(isSlow);
+  });
+
+  test("knows the thread's disk reads wherever the kernel reports them", () => {
+    expect(Number.isInteger(getThreadDiskReadCount())).toBe(existsSync('/proc/thread-self/io'));
   });
 
   test('tolerates short waits while they are rare', () => {

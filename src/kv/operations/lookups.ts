@@ -42,7 +42,7 @@ class LookupList implements TouchedKeyVisitor {
     // Watchers read the replaced value just after the write. The prefetch brings it into the page cache.
     if (access === 'write' && reader.areVersionReadsSlow && reader.previousValueDemand.takeCredit(key))
       this.addValue(key);
-    else if (reader.areLatestMetaReadsSlow) this.lookups.push(() => this.memtables.latestMeta(key));
+    else if (reader.areLatestMetaReadsSlow) this.lookups.push(() => this.memtables.tryLatestMeta(key));
   }
 
   visitRange(): void {

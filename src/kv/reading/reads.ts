@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { KeyRecord, Revision } from '../commands.js';
 import type { Memtables } from '../memtables.js';
-import type { SlowRead } from '../point-reader.js';
+import { stopIfSlow, type SlowRead } from '../point-reader.js';
 import type { LatestKeyMeta } from '../records/schema.js';
 import { firstLinkToward, nextLinkToward, toKeyRecord } from '../records/version-record.js';
 
@@ -16,7 +16,7 @@ const emptyBytes = new Uint8Array(0);
 export function readAt(memtables: Memtables, key: ByteString, revision: Revision): KeyRecord | undefined {
   const head = memtables.latestMeta(key);
   if (head === undefined) return undefined;
-  if (head.modRevision <= revision) return head.deleted ? undefined : memtables.readRecordForLatestMeta(key, head);
+  if (head.modRevision <= revision) return head.deleted ? undefined : stopIfSlow(memtables.tryReadRecord(key, head));
   let position = firstLinkToward(head, revision);
   while (position.revision !== 0) {
     const version = memtables.readVersion(key, position.revision, position.sub);
@@ -51,12 +51,12 @@ function lookUpWithinBudget(
   key: ByteString,
   revision: Revision,
   bytesMax: number,
-): KeyRecord | undefined | HeavyRead {
-  const head = memtables.latestMeta(key);
-  if (head === undefined) return undefined;
+): KeyRecord | undefined | HeavyRead | SlowRead {
+  const head = memtables.tryLatestMeta(key);
+  if (head === undefined || head === 'slow') return head;
   if (head.modRevision <= revision) {
     if (head.deleted) return undefined;
-    return head.valueBytes > bytesMax ? 'heavy' : memtables.readRecordForLatestMeta(key, head);
+    return head.valueBytes > bytesMax ? 'heavy' : memtables.tryReadRecord(key, head);
   }
   let bytes = 0;
   let position = firstLinkToward(head, revision);

@@ -90,7 +90,7 @@ const syncReadsMax = 64;
  * A batch of `syncValuesMin` or more small values is read synchronously, `syncValuesMax` at a time, unless the store
  * is slow. A fetch costs the event loop more per value than the read itself.
  */
-const syncValuesMin = 32;
+const syncValuesMin = 2;
 const syncValuesMax = 128;
 const syncValueBytesMax = 4_096;
 /** A slice that did not suffice had deleted or newer keys. More may follow, so the next is this much larger. */

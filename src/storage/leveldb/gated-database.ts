@@ -12,7 +12,7 @@ import type { KnownSpans } from './known-spans.js';
 import { readPage } from './pages.js';
 import { RangeReader, type RangeSource } from './range-reader.js';
 import { readThreads } from './read-threads.js';
-import { getProcessDiskReadCount, SlowReadDetector } from './slow-reads.js';
+import { getProcessDiskReadCount, getThreadDiskReadCount, SlowReadDetector } from './slow-reads.js';
 import { SnapshotGate, SnapshotOverlapChecker } from './snapshot-gate.js';
 import { openStandby, removeStandby } from './standby.js';
 
@@ -24,6 +24,7 @@ export class GatedDatabase {
   private readonly slowReads = new SlowReadDetector({
     nowMs: () => performance.now(),
     diskReadCount: getProcessDiskReadCount,
+    threadDiskReadCount: getThreadDiskReadCount,
   });
   /** Set while the database is being reopened. */
   private standbyDatabase: Database | undefined;

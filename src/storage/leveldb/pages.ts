@@ -18,6 +18,8 @@ import { readThreads } from './read-threads.js';
 /** The most records requested in the first call, which is enough for most ranges, and in each later call. */
 const firstChunkRecords = 128;
 const chunkRecordsMax = 4_096;
+/** A count usually scans a few hundred keys. A second call would reserve memory for `chunkRecordsMax` more. */
+const firstChunkKeys = 512;
 /**
  * The bytes that LevelDB reads in one call if the range has no `bytesMax`. With LevelDB's default of 16 KB,
  * one page would take many calls, each of which waits for a pool thread and for the event loop.
@@ -29,6 +31,10 @@ const scanPageOptions = { limit: 1_000, bytesMax: 1_048_576, reverse: false } as
 
 const emptyValue = new Uint8Array(0);
 const nonAsciiPattern = /[\u0080-\uffff]/;
+
+/** After a page had to be read twice because of a key that is not ASCII, this many are read with buffers at once. */
+const bufferedPagesAfterMiss = 32;
+const bufferedPagesLeft = new WeakMap<Database, number>();
 
 /** Takes the bounds of a range as buffers, and returns keys as the binding decodes them from UTF-8. */
 const inexactKeyEncoding = {
@@ -68,11 +74,22 @@ class IteratorSignal {
 export async function readPage(database: Database, range: StoreRange): Promise<StoreRecord[]> {
   // Strings are several times cheaper than a Buffer per key. The binding decodes them as UTF-8, so they serve
   // only if all keys are ASCII.
-  if (range.keysOnly === true && !nonAsciiPattern.test(range.start + range.end)) {
+  if (shouldTryAsciiKeys(database, range)) {
     const records = await iterate(database, range, 'utf8');
     if (!records.some(({ key }) => nonAsciiPattern.test(key))) return records;
+    bufferedPagesLeft.set(database, bufferedPagesAfterMiss);
   }
   return await iterate(database, range, range.inexactKeys === true ? inexactKeyEncoding : 'buffer');
+}
+
+function shouldTryAsciiKeys(database: Database, { start, end, keysOnly, bytesMax, inexactKeys }: StoreRange): boolean {
+  if (nonAsciiPattern.test(start + end)) return false;
+  if (keysOnly === true) return true;
+  // These pages have large values, which would cost too much to read twice.
+  if (bytesMax !== undefined || inexactKeys === true) return false;
+  const pagesLeft = bufferedPagesLeft.get(database) ?? 0;
+  if (pagesLeft > 0) bufferedPagesLeft.set(database, pagesLeft - 1);
+  return pagesLeft === 0;
 }
 
 /** Yields a whole range in pages. Each page is read as of its own time, and no snapshot stays open. */
@@ -95,7 +112,8 @@ async function iterate(database: Database, range: StoreRange, keyEncoding: KeyEn
   const iterator = openIterator(database, range, keyEncoding, signal);
   const records: StoreRecord[] = [];
   // Only pages of history have inexact keys, and they are usually full.
-  const firstSize = range.inexactKeys === true ? chunkRecordsMax : firstChunkRecords;
+  const firstSize =
+    range.inexactKeys === true ? chunkRecordsMax : range.keysOnly === true ? firstChunkKeys : firstChunkRecords;
   let slots = 0;
   let lastChunkBytes = 0;
   try {

@@ -34,7 +34,7 @@ const usualRecordMs = 0.004;
  */
 const excessMsPerSpan = 2;
 /** On a busy node many reads seem slow, so this pause bounds the work spent on spans that save nothing. */
-const recordingPauseMs = 20;
+const recordingPauseMs = 100;
 /** For a larger page, only the gaps at its ends are recorded, because an iterator reads many keys faster. */
 const wholePageRecordsMax = 128;
 /** All keys of a store start with an ASCII letter. */
@@ -57,7 +57,8 @@ export class RangeReader {
 
   /** Like `RangeSource.readPage`. No write may run until the promise settles. */
   async read(range: StoreRange): Promise<StoreRecord[]> {
-    const { records, excessMs } = await this.readInParts(range);
+    const isTimed = this.source.nowMs() >= this.recordingResumesAtMs;
+    const { records, excessMs } = await this.readInParts(range, isTimed);
     if (excessMs === 0 || this.source.nowMs() < this.recordingResumesAtMs) return records;
     this.excessMs += excessMs;
     if (this.excessMs < excessMsPerSpan) return records;
@@ -72,7 +73,7 @@ export class RangeReader {
   }
 
   /** Reads the known spans of the range by their keys, and the parts between them with iterators. */
-  private async readInParts(range: StoreRange): Promise<TimedPage> {
+  private async readInParts(range: StoreRange, isTimed = false): Promise<TimedPage> {
     const { source } = this;
     let records: StoreRecord[] = [];
     let excessMs = 0;
@@ -80,6 +81,8 @@ export class RangeReader {
       const span = this.spans.find(rest, rest.reverse);
       const { part, isKnown } = findFirstPart(rest, span);
       let found = span !== undefined && isKnown ? await this.readKnownPart(part, span) : undefined;
+      // Reading the CPU time takes several system calls.
+      if (!isTimed) found ??= await source.readPage(part);
       if (found === undefined) {
         const [startedMs, workStartedMs] = [source.nowMs(), source.workTimeMs()];
         found = await source.readPage(part);

@@ -2,14 +2,17 @@
 // asynchronously for a while. LevelDB cannot report in advance whether a read will miss the page cache.
 //
 // A long read alone proves nothing, because a garbage collection or the scheduler may have paused the thread.
-// It counts only if the process has also read from the disk, or if other reads just before it were long too.
+// It counts only if the thread has also read from the disk, or if other reads just before it were long too.
 
+import { readFileSync } from 'node:fs';
 import type { Millis } from '../../base/env.js';
 
 export interface SlowReadsOptions {
   nowMs(): Millis;
   /** A number that grows whenever the process reads from a disk. It is constant on some platforms. */
   diskReadCount(): number;
+  /** The same for this thread alone, or `undefined` if it is unknown. It costs more. */
+  threadDiskReadCount?(): number | undefined;
 }
 
 /** A read from the page cache takes a few microseconds, plus the time to copy its value. */
@@ -36,6 +39,7 @@ export class SlowReadDetector {
   /** The values of `readCount` at the last two reads of `veryLongReadMsMin` or more, oldest first. */
   private lastVeryLongReadNumbers: readonly [number, number] = [-Infinity, -Infinity];
   private lastDiskReadCount: number;
+  private lastThreadDiskReadCount: number | undefined;
   private periodEndMs: Millis = -Infinity;
   private blockedMs: Millis = 0;
   private slowSinceMs: Millis | undefined;
@@ -43,6 +47,7 @@ export class SlowReadDetector {
   constructor(options: SlowReadsOptions) {
     this.options = options;
     this.lastDiskReadCount = options.diskReadCount();
+    this.lastThreadDiskReadCount = options.threadDiskReadCount?.();
   }
 
   get isSlow(): boolean {
@@ -62,7 +67,8 @@ export class SlowReadDetector {
     const [beforeLast, last] = this.lastVeryLongReadNumbers;
     if (durationMs >= veryLongReadMsMin) this.lastVeryLongReadNumbers = [last, this.readCount];
     const isClustered = durationMs >= veryLongReadMsMin && this.readCount - beforeLast < veryLongReadWindowSize;
-    if (!this.pollForNewDiskReads() && !isClustered) return;
+    const hasReadDisk = this.pollForNewDiskReads() && this.pollForOwnDiskReads();
+    if (!hasReadDisk && !isClustered) return;
     const nowMs = this.options.nowMs();
     if (nowMs >= this.periodEndMs) {
       this.periodEndMs = nowMs + detectionPeriodMs;
@@ -80,10 +86,34 @@ export class SlowReadDetector {
     this.lastDiskReadCount = this.options.diskReadCount();
     return this.lastDiskReadCount !== before;
   }
+
+  /** Whether this thread may have read from a disk since the last call. In a large store, compactions often have. */
+  private pollForOwnDiskReads(): boolean {
+    const before = this.lastThreadDiskReadCount;
+    this.lastThreadDiskReadCount = this.options.threadDiskReadCount?.();
+    return before === undefined || this.lastThreadDiskReadCount !== before;
+  }
 }
 
 /** Tables are read through page faults if they are memory-mapped, and with `pread` otherwise. */
 export function getProcessDiskReadCount(): number {
   const { majorPageFault, fsRead } = process.resourceUsage();
   return majorPageFault + fsRead;
+}
+
+/** The position of `majflt` among the fields of `stat` that follow the command's name (proc_pid_stat(5)). */
+const majorFaultsField = 9;
+
+/** Needs Linux and a free file descriptor. */
+export function getThreadDiskReadCount(): number | undefined {
+  if (process.platform !== 'linux') return undefined;
+  try {
+    const stat = readFileSync('/proc/thread-self/stat', 'utf8');
+    const majorFaults = stat.slice(stat.lastIndexOf(') ') + 2).split(' ')[majorFaultsField];
+    const readBytes = /^read_bytes: (\d+)/m.exec(readFileSync('/proc/thread-self/io', 'utf8'))?.[1];
+    const count = Number(majorFaults) + Number(readBytes);
+    return Number.isNaN(count) ? undefined : count;
+  } catch {
+    return undefined;
+  }
 }

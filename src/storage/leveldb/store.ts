@@ -328,6 +328,7 @@ export class LevelStore implements ClosableStore {
     const parts = splitByDatabase(range).map(({ name, start, end }) =>
       this.snapshotSafeDatabases[name].range({ ...range, start, end }),
     );
+    if (parts.length <= 1) return (await parts[0]) ?? [];
     const records: StoreRecord[][] = [];
     for (const part of await Promise.all(parts)) {
       // The previous part may have been cut by bytes, and then this one would follow a gap.

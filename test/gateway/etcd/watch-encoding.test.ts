@@ -1,10 +1,11 @@
-// The fast encoders of watch responses and of key-values against the general protobuf encoder.
+// The fast encoders of responses and of key-values against the general protobuf encoder.
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { toByteString, toHex } from '../../../src/base/bytes.js';
 import { encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';
 import { encodeEvents } from '../../../src/gateway/etcd/proto/key-values.js';
+import { tryEncodePutResponse, tryEncodeRangeResponse } from '../../../src/gateway/etcd/proto/kv-responses.js';
 import { tryEncodeWatchResponse } from '../../../src/gateway/etcd/proto/watch-response.js';
 import { iterations } from '../../iterations.js';
 
@@ -48,12 +49,13 @@ test('the fast encoder of events gives the bytes of the general encoder', () => 
 const id = fc.constantFrom(0n, 1n, 2n ** 64n - 1n);
 const signedNumber = fc.oneof({ arbitrary: number, weight: 9 }, fc.constantFrom(-1, 2 ** 63));
 const rarely = <T>(value: fc.Arbitrary<T>) => fc.oneof({ arbitrary: fc.constant(undefined), weight: 9 }, value);
+const header = fc.record(
+  { cluster_id: id, member_id: id, revision: signedNumber, raft_term: number },
+  { requiredKeys: [] },
+);
 const response = fc.record(
   {
-    header: fc.record(
-      { cluster_id: id, member_id: id, revision: signedNumber, raft_term: number },
-      { requiredKeys: [] },
-    ),
+    header,
     watch_id: fc.oneof({ arbitrary: number.map(BigInt), weight: 9 }, fc.constantFrom(-1n, 2n ** 53n + 1n)),
     created: fc.boolean(),
     canceled: fc.boolean(),
@@ -77,6 +79,27 @@ test('the fast encoder of a watch response gives the bytes of the general encode
     { numRuns: iterations(10_000, 500) },
   );
   expect(encodedCount).toBeGreaterThan(100);
+});
+
+test.each([
+  [
+    'RangeResponse',
+    tryEncodeRangeResponse,
+    { kvs: fc.array(keyValue, { maxLength: 3 }), more: fc.boolean(), count: signedNumber },
+  ],
+  ['PutResponse', tryEncodePutResponse, { prev_kv: rarely(keyValue) }],
+] as const)('the fast encoder of a %s gives the bytes of the general encoder, or none', (name, encode, fields) => {
+  let encodedCount = 0;
+  fc.assert(
+    fc.property(fc.record({ header, ...fields }, { requiredKeys: [] }), fc.nat(5), (given, prefixBytes) => {
+      const fast = encode(given, prefixBytes);
+      if (fast === undefined) return;
+      encodedCount++;
+      expect(toHex(fast)).toBe(toHex(encodeMessage(name, given, new Uint8Array(prefixBytes))));
+    }),
+    { numRuns: iterations(10_000, 300) },
+  );
+  expect(encodedCount).toBeGreaterThan(50);
 });
 
 test('a list of key-values gives the bytes of the general encoder, which encodes a list of one', () => {

@@ -4,6 +4,7 @@ import { asBuffer, copyToPooled } from '../../../base/bytes.js';
 import type { Millis } from '../../../base/env.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
+import { tryEncodePutResponse, tryEncodeRangeResponse } from '../proto/kv-responses.js';
 import type { MessageInit, MessageName } from '../proto/schema.js';
 import { tryEncodeWatchResponse } from '../proto/watch-response.js';
 
@@ -13,6 +14,10 @@ const blankPrefix = new Uint8Array(prefixBytes);
 /** V8 keeps an array of up to this size in its heap, and a view of it costs far more than a copy. */
 const inlineBytesMax = 64;
 const emptyBytes = Buffer.alloc(0);
+
+const fastEncoders: {
+  readonly [Name in MessageName]?: (message: MessageInit<Name>, prefixBytes: number) => Buffer | undefined;
+} = { RangeResponse: tryEncodeRangeResponse, PutResponse: tryEncodePutResponse, WatchResponse: tryEncodeWatchResponse };
 
 export const compressionUnsupportedError = new EtcdError(
   grpcCodes.UNIMPLEMENTED,
@@ -26,8 +31,7 @@ export function framePrefix(length: number): Buffer {
 }
 
 export function encodeFrame<Name extends MessageName>(name: Name, message: MessageInit<Name>): Buffer {
-  const fast = name === 'WatchResponse' ? tryEncodeWatchResponse(message, prefixBytes) : undefined;
-  const frame = fast ?? toBuffer(encodeMessage(name, message, blankPrefix));
+  const frame = fastEncoders[name]?.(message, prefixBytes) ?? toBuffer(encodeMessage(name, message, blankPrefix));
   frame.writeUInt32BE(frame.length - prefixBytes, 1);
   return frame;
 }

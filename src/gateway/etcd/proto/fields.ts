@@ -4,6 +4,11 @@
 export const varintTag = (fieldNumber: number): number => fieldNumber << 3;
 export const lengthTag = (fieldNumber: number): number => (fieldNumber << 3) | 2;
 
+/** Whether the fast paths can encode the number. */
+export function isCount(number: number): boolean {
+  return Number.isSafeInteger(number) && number >= 0;
+}
+
 /** The size of a nested message with its tag and length. */
 export function nestedBytes(length: number): number {
   return 1 + varintBytes(length) + length;

@@ -52,14 +52,28 @@ export function encodeKeyValues(
   keyValues: readonly KeyValue[],
   after: Uint8Array,
 ): Buffer {
-  let length = before.length + after.length;
-  for (const keyValue of keyValues) length += nestedBytes(keyValueBytes(keyValue));
-  const target = allocatePooled(length);
+  const target = allocatePooled(before.length + keyValuesBytes(keyValues) + after.length);
   target.set(before);
-  let at = before.length;
-  for (const keyValue of keyValues) at = writeKeyValueField(target, at, lengthTag(fieldNumber), keyValue);
-  target.set(after, at);
+  target.set(after, writeKeyValues(target, before.length, fieldNumber, keyValues));
   return target;
+}
+
+/** The size of a repeated field of key-values. */
+export function keyValuesBytes(keyValues: readonly KeyValue[]): number {
+  let bytes = 0;
+  for (const keyValue of keyValues) bytes += nestedBytes(keyValueBytes(keyValue));
+  return bytes;
+}
+
+export function writeKeyValues(
+  target: Buffer,
+  start: number,
+  fieldNumber: number,
+  keyValues: readonly KeyValue[],
+): number {
+  let at = start;
+  for (const keyValue of keyValues) at = writeKeyValueField(target, at, lengthTag(fieldNumber), keyValue);
+  return at;
 }
 
 function eventTypeNumber({ type = 0 }: Event): number {
