@@ -9,9 +9,10 @@
 
 import { join } from 'node:path';
 import { copyToPooled, lowerBound, type ByteString } from '../../base/bytes.js';
-import { totalRecordBytes, type StoreRange, type StoreRecord } from '../../kv/store.js';
+import type { StoreRange, StoreRecord } from '../../kv/store.js';
 import { hasReplayedLogs, type Database } from './database.js';
 import { historyKeyBytes, HistoryTable } from './history-table.js';
+import { totalBytes } from './range-reader.js';
 import { readThreads } from './read-threads.js';
 import { parseTableList, type ListedTable } from './table-overlaps.js';
 import type { TableEntry } from './tables.js';
@@ -81,7 +82,7 @@ export class HistoryScanner {
     try {
       const records = await readThreads.run(() => this.readListed(listing, changedKeys, range));
       if (records.length === 0) return undefined;
-      this.lastRecordBytes = totalRecordBytes(records) / records.length;
+      this.lastRecordBytes = totalBytes(records) / records.length;
       return copyIfSparse(records.slice(0, range.limit));
     } catch {
       // Usually a compaction has deleted a table.
@@ -172,7 +173,7 @@ export class HistoryScanner {
 function copyIfSparse(records: StoreRecord[]): StoreRecord[] {
   let retainedBytes = 0;
   for (const buffer of new Set(records.map(({ value }) => value.buffer))) retainedBytes += buffer.byteLength;
-  if (retainedBytes <= 2 * totalRecordBytes(records)) return records;
+  if (retainedBytes <= 2 * totalBytes(records)) return records;
   return records.map(({ key, value }) => ({ key, value: copyToPooled(value) }));
 }
 

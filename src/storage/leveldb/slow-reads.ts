@@ -101,7 +101,7 @@ export function getProcessDiskReadCount(): number {
   return majorPageFault + fsRead;
 }
 
-/** The position of `majflt` among the fields of `stat` that follow the command's name (proc_pid_stat(5)). */
+/** The position of the major faults among the fields that follow the command's name (proc_pid_stat(5)). */
 const majorFaultsField = 9;
 
 /** Needs Linux and a free file descriptor. */
