@@ -9,6 +9,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { versionKey } from '../../src/kv/records/schema.js';
 import type { StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store.js';
 import { HistoryScanner } from '../../src/storage/leveldb/history-scanner.js';
+import { HistoryTable } from '../../src/storage/leveldb/history-table.js';
 import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
 
 let directory: string;
@@ -83,14 +84,14 @@ test('a scan merges overlapping tables with the changes that are in no table yet
   await write(revisions(2, 100, 5));
   await write(revisions(4, 50, 11), 'third');
   expect(await checkScan()).toBe(1);
-  await write(revisions(200, 200));
-  await write(revisions(701, 20), 'fourth');
   const property = fc.asyncProperty(
     fc.nat(720),
     fc.nat(300),
     fc.nat(90),
     fc.nat(9_000),
     async (first, count, limit, bytes) => {
+      // LevelDB may have merged the tables, and the scanner lists them only once a second.
+      vi.advanceTimersByTime(1_000);
       await checkScan({
         start: versionKey(first, 0),
         end: versionKey(first + count, 0),
@@ -99,6 +100,9 @@ test('a scan merges overlapping tables with the changes that are in no table yet
       });
     },
   );
+  await fc.assert(property, { numRuns: 25 });
+  await write(revisions(200, 200));
+  await write(revisions(701, 20), 'fourth');
   await fc.assert(property, { numRuns: 25 });
 });
 
@@ -133,6 +137,27 @@ test('a table that is gone or has a malformed block is left to an iterator', asy
   vi.advanceTimersByTime(1_000);
   expect(await checkScan()).toBe(0);
   writeFileSync(path, bytes);
+  vi.advanceTimersByTime(1_000);
+  expect(await checkScan()).toBe(1);
+});
+
+test('a scan is exact if a compaction replaces its tables in the middle of a page', async () => {
+  await write(revisions(1, 600), 'first'.repeat(30));
+  await restart();
+  await write(revisions(1, 200, 3));
+  await write(revisions(2, 50, 6), 'second');
+  await restart();
+  const tables = () => readdirSync(join(directory, 'history')).filter((name) => name.endsWith('.ldb'));
+  const oldTables = tables();
+  expect(oldTables).toHaveLength(2);
+  // One of the overlapping tables is read, and the other is gone before it can be read too.
+  vi.spyOn(HistoryTable.prototype, 'read').mockImplementationOnce(async function (this: HistoryTable, ...args) {
+    const entries = await this.read(...args);
+    await store['databases'].history.compactRange(Buffer.from('V/'), Buffer.from('V0'));
+    return entries;
+  });
+  expect(await checkScan()).toBe(0);
+  expect(tables().filter((name) => oldTables.includes(name))).toEqual([]);
   vi.advanceTimersByTime(1_000);
   expect(await checkScan()).toBe(1);
 });
