@@ -292,6 +292,20 @@ describe('connections', () => {
     expect(cluster.effects.get('a')).toBe(1);
   });
 
+  test('a joining node with an outdated membership does not hide a member', () => {
+    const harness = new Harness({ endpoints: ['10.0.0.3:7401'] });
+    const [first, second, joining] = [node(harness, 0), node(harness, 1), node(harness, 2)];
+    first.listedNodes = second.listedNodes = [first, second];
+    joining.listedNodes = [first];
+    const knownIds = () => harness.engine.nodes().map(({ nodeId }) => nodeId);
+    harness.world.run(50);
+    expect(knownIds()).toEqual(['n1', 'n2']);
+    joining.breakLinks();
+    harness.world.run(1_000);
+    expect(joining.received.filter(({ kind }) => kind === 'hello')).toHaveLength(2);
+    expect(knownIds()).toEqual(['n1', 'n2']);
+  });
+
   test('a node of another cluster is refused with IDENTITY', () => {
     const harness = new Harness();
     harness.world.run(50);

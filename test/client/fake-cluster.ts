@@ -231,6 +231,8 @@ export class ClusterNode implements FakeNode {
   getMs = 0;
   /** What its hello says of the protocol. */
   versions: Partial<SupportedVersions> = {};
+  /** The members that its hello lists, if they are not all nodes of the cluster. */
+  listedNodes: readonly ClusterNode[] | undefined;
   /** Serves streams. */
   streams: (link: FakeLink, frame: StreamRequestFrame) => void = (_link, { kind }) => {
     throw new Error(`this node has no streams, and got ${kind}`);
@@ -397,7 +399,7 @@ export class ClusterNode implements FakeNode {
       ...this.versions,
       clusterId,
       nodeId: this.nodeId,
-      members: nodes.map(({ nodeId, address }) => ({ nodeId, address })),
+      members: (this.listedNodes ?? nodes).map(({ nodeId, address }) => ({ nodeId, address })),
       leaderId: leader?.nodeId,
       term,
       clusterTimeMs,

@@ -44,7 +44,7 @@ export class Connections {
   /** At most `addressesMax`, one per address. */
   private readonly connectionsByAddress = new Map<string, Connection>();
   private readonly readRouter = new ReadRouter<Connection>(this.connectionsByAddress);
-  /** The members from the latest hello. The list stays empty with `endpointsOnly`. */
+  /** The members from the latest accepted hello. The list stays empty with `endpointsOnly`. */
   private members: readonly Member[] = [];
   /** The ready connection to the leader, or to a node that relays to it. */
   private leaderConnection: Connection | undefined;
@@ -291,9 +291,19 @@ export class Connections {
       return new KvorumError('IDENTITY', message);
     }
     context.restoreLineage.recordHello(hello);
-    if (!this.endpointsOnly) this.members = hello.members;
+    if (this.acceptsMembersOf(hello)) this.members = hello.members;
     const other = this.readyConnectionTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
+  }
+
+  /**
+   * A joining node lists an outdated membership, without itself, until it has caught up. That list is used only while
+   * no known member is connected.
+   */
+  private acceptsMembersOf(hello: ServerHello): boolean {
+    if (this.endpointsOnly) return false;
+    const isMember = [...hello.members, ...this.members].some(({ nodeId }) => nodeId === hello.nodeId);
+    return isMember || this.members.every(({ nodeId }) => this.readyConnectionTo(nodeId) === undefined);
   }
 
   /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
@@ -316,9 +326,9 @@ export class Connections {
   }
 
   /** Applies a membership change. A removed member is dropped once its connection ends. */
-  updateMembers({ members }: ServerHello): void {
-    if (this.endpointsOnly) return;
-    this.members = members;
+  updateMembers(hello: ServerHello): void {
+    if (!this.acceptsMembersOf(hello)) return;
+    this.members = hello.members;
     for (const connection of [...this.connectionsByAddress.values()]) {
       if (connection.state === 'down') this.dropRemovedMember(connection);
     }
