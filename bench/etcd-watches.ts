@@ -48,16 +48,17 @@ interface StepResult {
 /** Runs one step of bench/etcd/watches.go. */
 type RunStep = (step: object) => Promise<StepResult>;
 
-function startClient({ addresses, processes }: System): RunStep {
+function startClient({ name, addresses, processes }: System): RunStep {
   const script = fileURLToPath(new URL('./etcd/etcd.sh', import.meta.url));
-  const child = spawn(script, ['watches', `-endpoints=${addresses.join()}`], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const flags = [`-endpoints=${addresses.join()}`, `-inexact-start=${String(name !== 'kvorum')}`];
+  const child = spawn(script, ['watches', ...flags], { stdio: ['pipe', 'pipe', 'inherit'] });
   onCleanup(() => child.kill());
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   return async (step) => {
     const meter = new CpuMeter(processes);
     child.stdin.write(`${JSON.stringify(step)}\n`);
     const line = await lines.next();
-    if (line.done === true) throw new Error(`the Go client exited during the step ${JSON.stringify(step)}`);
+    if (line.done === true) throw new Error(`the Go client of ${name} exited during the step ${JSON.stringify(step)}`);
     const { processorMicrosecondsOf } = meter.read(1);
     const serverCpuMs = processes.reduce((sum, { id }) => sum + (processorMicrosecondsOf[id] ?? NaN), 0) / 1_000;
     return { ...(JSON.parse(line.value) as Omit<StepResult, 'serverCpuMs'>), serverCpuMs };

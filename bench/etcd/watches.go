@@ -50,6 +50,8 @@ var (
 	created, cancelCreated = context.WithCancel(context.Background())
 	historyStart           int64
 	historyEvents          int64
+	// In etcd 3.5.30, a concurrent write can make the revision of a `created` response differ from the watch's start.
+	hasInexactStart = flag.Bool("inexact-start", false, "a watch without a revision may start at any event")
 )
 
 func main() {
@@ -177,8 +179,10 @@ func fanOut(s step) int64 {
 				}
 				for response := range client.Watch(ctx, "fan/", clientv3.WithPrefix(), clientv3.WithRev(next), clientv3.WithCreatedNotify()) {
 					check(response.Err())
-					if next == 0 {
+					if next == 0 && (!*hasInexactStart || response.Created && response.Header.Revision >= last) {
 						next = response.Header.Revision + 1
+					} else if next == 0 && len(response.Events) > 0 {
+						next = response.Events[0].Kv.ModRevision
 					}
 					for _, event := range response.Events {
 						if event.Kv.ModRevision != next {
