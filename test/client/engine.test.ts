@@ -304,6 +304,25 @@ describe('connections', () => {
     harness.world.run(1_000);
     expect(joining.received.filter(({ kind }) => kind === 'hello')).toHaveLength(2);
     expect(knownIds()).toEqual(['n1', 'n2']);
+    joining.announceMembers([first]);
+    harness.world.run(50);
+    expect(knownIds()).toEqual(['n1', 'n2']);
+  });
+
+  test('a member is found through a joining node, and may announce that it leaves', () => {
+    const harness = new Harness({ endpoints: ['10.0.0.3:7401'] });
+    const [first, second, joining] = [node(harness, 0), node(harness, 1), node(harness, 2)];
+    first.listedNodes = joining.listedNodes = [first];
+    second.listedNodes = [first, second];
+    const knownIds = () => harness.engine.nodes().map(({ nodeId }) => nodeId);
+    harness.world.run(50);
+    expect(knownIds()).toEqual(['n1']);
+    joining.announceMembers([first, second]);
+    harness.world.run(50);
+    expect(knownIds()).toEqual(['n1', 'n2']);
+    second.announceMembers([first]);
+    harness.world.run(50);
+    expect(knownIds()).toEqual(['n1']);
   });
 
   test('a node of another cluster is refused with IDENTITY', () => {

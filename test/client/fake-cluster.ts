@@ -390,6 +390,12 @@ export class ClusterNode implements FakeNode {
     this.respond(link, { kind: 'page', requestId, revision: asOf, records: shown, more });
   }
 
+  /** Sends every client another hello, as a node does after a membership change. */
+  announceMembers(members: readonly ClusterNode[]): void {
+    this.listedNodes = members;
+    for (const link of this.links) this.respond(link, this.hello());
+  }
+
   private hello(): ServerFrame {
     const { clusterId, leader, term, clusterTimeMs, nodes } = this.cluster;
     return {

@@ -291,19 +291,21 @@ export class Connections {
       return new KvorumError('IDENTITY', message);
     }
     context.restoreLineage.recordHello(hello);
-    if (this.acceptsMembersOf(hello)) this.members = hello.members;
+    if (!this.endpointsOnly) this.learnMembers(hello);
     const other = this.readyConnectionTo(hello.nodeId);
     return other !== undefined && other !== connection ? 'duplicate' : undefined;
   }
 
   /**
-   * A joining node lists an outdated membership, without itself, until it has caught up. That list is used only while
-   * no known member is connected.
+   * A joining node omits itself from its list, which may be outdated until it has caught up. While a known member is
+   * connected, the listed nodes are therefore only dialed, and their own hellos decide. A known member that omits itself
+   * is leaving, so its list counts.
    */
-  private acceptsMembersOf(hello: ServerHello): boolean {
-    if (this.endpointsOnly) return false;
-    const isMember = [...hello.members, ...this.members].some(({ nodeId }) => nodeId === hello.nodeId);
-    return isMember || this.members.every(({ nodeId }) => this.readyConnectionTo(nodeId) === undefined);
+  private learnMembers(hello: ServerHello): void {
+    const isJoining = [...hello.members, ...this.members].every(({ nodeId }) => nodeId !== hello.nodeId);
+    const isMemberConnected = this.members.some(({ nodeId }) => this.readyConnectionTo(nodeId) !== undefined);
+    if (isJoining && isMemberConnected) this.dialMembers(hello.members);
+    else this.members = hello.members;
   }
 
   /** Whether the node belongs to a cluster that has replaced this client's cluster, `ownId`. */
@@ -327,8 +329,8 @@ export class Connections {
 
   /** Applies a membership change. A removed member is dropped once its connection ends. */
   updateMembers(hello: ServerHello): void {
-    if (!this.acceptsMembersOf(hello)) return;
-    this.members = hello.members;
+    if (this.endpointsOnly) return;
+    this.learnMembers(hello);
     for (const connection of [...this.connectionsByAddress.values()]) {
       if (connection.state === 'down') this.dropRemovedMember(connection);
     }
@@ -478,9 +480,9 @@ export class Connections {
     this.connectionsByAddress.delete(address);
   }
 
-  private dialMembers(): void {
+  private dialMembers(members: readonly Member[] = this.members): void {
     if (!this.dialsMembers) return;
-    for (const { nodeId, address } of this.members) {
+    for (const { nodeId, address } of members) {
       if (this.connectionsByAddress.has(address) || this.connectionsByAddress.size >= addressesMax) continue;
       if (this.readyConnectionTo(nodeId) === undefined) this.addConnection(address).dial();
     }
