@@ -185,8 +185,11 @@ test('reads that only seem slow record at most one span in 100 ms', async () => 
   database.delayMs = 3;
   const add = vi.spyOn(database.spans, 'add');
   await Promise.all(['a/00000', 'a/00001', 'c/00001'].map((prefix) => database.reader.read(under(prefix))));
+  database.timeMs += 99;
   await database.reader.read(under('e/00001'));
   expect(add).toHaveBeenCalledTimes(1);
+  await database.reader.read(under('e/00001'));
+  expect(add).toHaveBeenCalledTimes(2);
 });
 
 test('a span that is recorded while a batch is built does not outlive the batch', async () => {
