@@ -80,9 +80,11 @@ func main() {
 	anyKey := func() string { return key(rand.Int63n(*keys)) }
 	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(*prefix))
 	requests := map[string]func() clientv3.Op{
-		"put":  func() clientv3.Op { return clientv3.OpPut(anyKey(), value(*size)) },
-		"get":  func() clientv3.Op { return clientv3.OpGet(anyKey()) },
-		"page": func() clientv3.Op { return clientv3.OpGet(anyKey()[:10], clientv3.WithPrefix(), clientv3.WithLimit(20)) },
+		"put": func() clientv3.Op { return clientv3.OpPut(anyKey(), value(*size)) },
+		"get": func() clientv3.Op { return clientv3.OpGet(anyKey()) },
+		"page": func() clientv3.Op {
+			return clientv3.OpGet(anyKey()[:10], clientv3.WithPrefix(), clientv3.WithLimit(20))
+		},
 	}
 	go func() { io.Copy(io.Discard, os.Stdin); atomic.StoreInt64(&isStopped, 1) }()
 	switch *op {
