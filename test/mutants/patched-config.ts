@@ -26,7 +26,8 @@ export function createPatchedConfig(patchedFiles: Iterable<readonly [string, str
       ...common,
       root: fileURLToPath(new URL('../..', import.meta.url)),
       include: ['test/**/*.test.ts'],
-      env: { KVORUM_TEST_FULL: '1' },
+      // Some mutants are killed by a wait that times out. The unmutated test must pass within the same limit.
+      env: { KVORUM_TEST_FULL: '1', KVORUM_TEST_WAIT_MS: process.env['KVORUM_TEST_WAIT_MS'] ?? '30000' },
       experimental: { fsModuleCache: true },
     },
   });
