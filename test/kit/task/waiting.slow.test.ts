@@ -12,7 +12,7 @@ import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './
 type Handler = TaskHandler<string, unknown>;
 
 const dayMs = 86_400_000;
-/** Far below the interval at which a parent checks its children by itself. */
+/** Far below the interval at which a parent from `startLongWait` checks its children by itself. */
 const soon = { timeoutMs: 5_000 };
 
 const receiving =
@@ -26,6 +26,14 @@ const receiving =
 async function startSuspended(f: Fixture, input = 'x'): Promise<Handle> {
   const handle = await f.jobs.start(input, { id: 'a' });
   await f.reach(handle, 'delayed');
+  return handle;
+}
+
+/** Starts a parent and lets it wait for a minute, because its frequent first checks would hide a lost wake-up. */
+async function startLongWait(f: Fixture, input: string): Promise<Handle> {
+  const handle = await startSuspended(f, input);
+  await f.c.skip(60_000);
+  await f.c.waitFor(async () => ((await handle.status())?.dueMs ?? 0) > f.kv.clock.wallMs() + 4 * soon.timeoutMs);
   return handle;
 }
 
@@ -366,8 +374,8 @@ describe('children', () => {
     await using f = await setUp();
     let isDown = true;
     f.jobs.work(fanOut(f));
+    const handle = await startLongWait(f, 'ab');
     workParts(f.kv, (input) => (input === 'b' ? never() : isDown ? boom() : input));
-    const handle = await startSuspended(f, 'ab');
     const child = await childOf(f, 0);
     await f.reach(child, 'dead');
     isDown = false;
@@ -403,9 +411,9 @@ describe('children', () => {
     await using f = await setUp();
     const gate = new Gate();
     f.jobs.work(fanOut(f));
+    const handle = await startLongWait(f, 'a');
     const slow = intercepting(/c\/o\//, gate.hold)(f.c.client({ name: 'slow' }));
     workParts(slow, async (input, { step }) => step('s', { run: () => input }));
-    const handle = await startSuspended(f, 'a');
     await f.c.waitFor(() => gate.isReached);
     await wakeParent(f);
     await f.c.advance(500);
@@ -416,8 +424,10 @@ describe('children', () => {
   test('that end just before their parent suspends again are noticed', async () => {
     await using f = await setUp();
     const gate = new Gate();
+    const worker = f.jobs.work(fanOut(f));
+    const handle = await startLongWait(f, 'a');
+    await worker.close();
     f.open('w', intercepting(/^(?!.*parts\/q\/).*c\/wake/, gate.hold)).work(fanOut(f));
-    const handle = await startSuspended(f, 'a');
     const child = await childOf(f, 0);
     await wakeParent(f);
     await f.c.waitFor(() => gate.isReached);
