@@ -10,6 +10,8 @@ export const availabilityMutants: readonly Mutant[] = [
   {
     id: 'AVAIL1',
     name: 'a voter that responds to heartbeats counts as available, whether or not it stores entries',
+    // The simulator needs hundreds or thousands of seeds to find this.
+    test: onCluster('is unavailable in the status and the metrics of every node until it works again'),
     edits: [{ file, find: "if (fault !== '') return fault;", replace: "if (member !== '') return undefined;" }],
   },
   {
