@@ -142,11 +142,12 @@ test('deletions are delayed during a pass, and the next pass waits for 1.5 times
   vi.advanceTimersByTime(5_000);
   release();
   await passEnded();
-  reclaimGarbage();
+  const secondPass = holdCompaction(reclaimGarbage);
   await vi.advanceTimersByTimeAsync(7_499);
   expect([calls, store.delaysDeletions()]).toEqual(['cC', false]);
   await vi.advanceTimersByTimeAsync(1);
   expect(store.delaysDeletions()).toBe(true);
+  (await secondPass)();
 });
 
 test.each(['during', 'after'])('a disk that becomes low %s a pass is reclaimed without a pause', async (when) => {
