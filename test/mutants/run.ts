@@ -2,8 +2,9 @@
 // mutant survives, is stale or has a broken patch, or if the unmutated build fails a seed; with 2 for invalid arguments; and with
 // 130 on Ctrl-C, after printing the results so far.
 //
-//   npm run mutants -- [--only M6,M9] [--seeds 2000] [--first 1] [--workers 2] [--json] [--keep] [--anew]
+//   npm run mutants -- [--only M6,M9] [--since COMMIT] [--seeds 2000] [--first 1] [--workers 2] [--json] [--keep] [--anew]
 //
+// `--since` selects the mutants whose source file or test file differs from that commit.
 // Each mutant runs against the test that it names, or else starts with its seed from known-seeds.json.
 // `--keep` saves this run's seeds to that file. `--anew` ignores the file, to show how quickly new seeds kill
 // each mutant.
@@ -13,12 +14,13 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { runMutant, type MutantResult, stopMutantRuns } from './runner.js';
+import { filesChangedSince, mutantsOfFiles } from './changed.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
 
 const values = readOptions();
-const chosen = choose(values.only);
+const chosen = keepChanged(choose(values.only), values.since);
 const knownPath = new URL('known-seeds.json', import.meta.url);
 /** The killing seed of each mutant. */
 const known = JSON.parse(readFileSync(knownPath, 'utf8')) as Record<string, number>;
@@ -41,6 +43,7 @@ function readOptions() {
     return parseArgs({
       options: {
         only: { type: 'string' },
+        since: { type: 'string' },
         seeds: text('2000'),
         first: text('1'),
         workers: text(String(Math.min(2, availableParallelism()))),
@@ -64,6 +67,16 @@ function choose(only: string | undefined): readonly Mutant[] {
     console.error(`no mutant ${id}; there are ${known}`);
     process.exit(2);
   });
+}
+
+function keepChanged(candidates: readonly Mutant[], since: string | undefined): readonly Mutant[] {
+  if (since === undefined) return candidates;
+  try {
+    return mutantsOfFiles(candidates, filesChangedSince(since));
+  } catch {
+    console.error(`--since must name a commit of this clone, not ${JSON.stringify(since)}`);
+    process.exit(2);
+  }
 }
 
 function number(text: string, option: string): number {

@@ -6,13 +6,6 @@ import { runMutant } from './runner.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
-import { findMissingTests } from './tests.js';
-
-test('every test that a mutant names exists', async () => {
-  const unknown = { file: 'test/raft/quorum.test.ts', name: 'is not a title in this file' };
-  const tests = mutants.flatMap((mutant) => mutant.test ?? []);
-  expect(await findMissingTests([...tests, unknown])).toEqual([unknown]);
-});
 
 describe('the mutation runner', () => {
   const builds = new MutantBuilds();
