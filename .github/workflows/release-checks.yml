@@ -26,7 +26,8 @@ jobs:
           - seeds
           - new-seeds
           - mutants
-          - package-managers node-20 node-22 node-24 node-26
+          - package-managers toolchains
+          - node-20 node-22 node-26
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,9 +1,12 @@
 // The record of `.ci/release`, in a temporary repository whose stages only run a command from the environment.
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { filesWithFullForm, withHelpers } from '../imports.js';
+import { mutants } from '../mutants/list.js';
+import { testFiles } from '../tiers.js';
 import { root } from './doc-examples.js';
 import { cleanUpAll, temporaryDirectory } from './processes.js';
 
@@ -12,10 +15,12 @@ source .ci/results.sh
 stages=(first second)
 use_node() { :; }
 ensure_built() { :; }
+pages_of() { [ "$1" = first ] || echo read.md; }
 stage_first() { :; }
 stage_second() { eval "$SECOND"; }
 run_and_record "$@"`;
 const commitCommand = 'git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m change';
+const commitChange = (path: string): string => `mkdir -p src && echo >>${path} && git add . && ${commitCommand}`;
 
 let cwd: string;
 /** Without the developer's settings and variables, which could point git at another repository. */
@@ -59,10 +64,19 @@ test('a named stage always runs, and its latest result counts', () => {
   expect(release(['second'], 'false')).toEqual({ status: 1, ran: ['second'], pending: 'first second' });
 });
 
-test('a new commit starts without results', () => {
+test.each([
+  ['src/unread.md', []],
+  ['read.md', ['second']],
+  ['src/code.ts', ['first', 'second']],
+])('a commit that changes %s repeats the stages %j', (path, ran) => {
   release();
-  shell(commitCommand);
-  expect(release().ran).toEqual(['first', 'second']);
+  shell(commitChange(path));
+  expect(release()).toMatchObject({ status: 0, ran });
+});
+
+test('a stage is recorded if a page that it does not read is corrected during its run', () => {
+  release([], commitChange('unread.md'));
+  expect(release(['--status']).status).toBe(0);
 });
 
 test('with uncommitted changes, no stage is skipped or recorded', () => {
@@ -74,7 +88,33 @@ test('with uncommitted changes, no stage is skipped or recorded', () => {
 
 test.each([
   ['an edit', 'echo >>package.json'],
-  ['a commit', commitCommand],
+  ['a commit', commitChange('src/code.ts')],
+  ['an edit of its page', 'echo >read.md'],
 ])('a stage is not recorded after %s during its run', (_what, command) => {
   expect(release([], command).pending).toBe('second');
+});
+
+const releaseFiles = testFiles.filter((file) => file.endsWith('.release.test.ts'));
+
+test.each([
+  ['full', filesWithFullForm()],
+  ['long', releaseFiles.filter((file) => !file.includes('package-managers'))],
+  ['package-managers', releaseFiles.filter((file) => file.includes('package-managers'))],
+  ['mutants', mutants.flatMap((mutant) => mutant.test?.file ?? [])],
+  ['endurance', ['test/endurance/run.ts']],
+  ['toolchains', ['test/toolchains/run.ts', 'test/toolchains/runtimes.ts']],
+  ['compose', ['test/deploy/compose']],
+  ['systemd', ['test/deploy/systemd']],
+])('the stage %s declares every page that its tests name', (stage, files) => {
+  expect(files).not.toEqual([]);
+  const declared = String(shell(`source .ci/inputs.sh && pages_of ${stage}`));
+  for (const file of new Set(files.flatMap(withHelpers))) {
+    const names = readFileSync(join(root, file), 'utf8').matchAll(/[\w-]+(?=\.md')|(?<=manual_block )[\w-]+/g);
+    for (const [name] of names) expect(declared, file).toContain(`${name}.md`);
+  }
+});
+
+test('the stage full has the tests that import the iteration counts, also through a helper', () => {
+  expect(filesWithFullForm()).toEqual(expect.arrayContaining(['test/e2e/shop.test.ts', 'test/e2e/releases.test.ts']));
+  expect(filesWithFullForm()).not.toContain('test/workflows.test.ts');
 });

@@ -1,13 +1,38 @@
 // Counts the system calls of each operation of real nodes, and then fails one per run.
 
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';
 import { faults, type FaultName } from './injector.js';
 import { operations, prepareRigs, runPoint, type Rig } from './points.js';
 
-/** The most calls that the full form fails per operation and fault. If there are more, they are evenly spaced. */
+/** The most calls that are failed per operation and fault. If there are more, they are evenly spaced. */
 const pointsMax = Number(process.env['KVORUM_TEST_SWEEP_POINTS'] ?? 6);
+
+/** If set, each test that passes leaves a file in this directory, and a later run skips that test. */
+const progressDirectory = process.env['KVORUM_TEST_SWEEP_PROGRESS'];
+
+const allFaults = Object.keys(faults) as FaultName[];
+/** Every run opens and maps tables, and its node writes and syncs when it stops. */
+const commonFaults: FaultName[] = ['open', 'shortage', 'mmap', 'write', 'fsync'];
+/** The faults whose calls occur in every run. Other calls come from background work, which a run may miss. */
+const requiredFaults: Record<keyof typeof operations, readonly FaultName[]> = {
+  get: commonFaults,
+  range: commonFaults,
+  'reverse range': commonFaults,
+  count: commonFaults,
+  watch: commonFaults,
+  backup: [...commonFaults, 'read'],
+  write: commonFaults,
+  'bulk write': allFaults,
+  'garbage collection': commonFaults,
+  restart: allFaults,
+  'log recovery': ['open', 'shortage', 'read', 'write', 'fsync'],
+  'snapshot sending': ['open', 'shortage', 'read'],
+  'snapshot receiving': allFaults,
+};
 
 /** A test stops after this many failed points. It continues until then, because a rerun is slow. */
 const reportedErrorsMax = 5;
@@ -27,7 +52,9 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
         return [rig, callCounts];
       }
 
-      test.for(Object.keys(faults) as FaultName[])('fault %s', { concurrent: false }, async (fault) => {
+      test.for(allFaults)('fault %s', { concurrent: false }, async (fault, { skip }) => {
+        const passedPath = progressDirectory && join(progressDirectory, `${name}, ${fault}`);
+        if (passedPath && existsSync(passedPath)) skip('it has passed with the same inputs');
         const [rig, callCounts] = await (counted ??= count());
         const calls = callCounts[fault];
         const points = Math.min(calls, pointsMax);
@@ -43,6 +70,12 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
         if (errors.length === reportedErrorsMax)
           console.log(`${name}, ${fault}: stopped after ${errors.length} errors`);
         if (errors.length > 0) throw new AggregateError(errors);
+        if (requiredFaults[name as keyof typeof operations].includes(fault))
+          expect(injected, 'the injected faults').toBeGreaterThan(0);
+        if (passedPath) {
+          mkdirSync(progressDirectory, { recursive: true });
+          writeFileSync(passedPath, '');
+        }
       });
     });
   });
