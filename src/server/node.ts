@@ -721,8 +721,9 @@ export class ServerNode {
 
   private flush(): void {
     if (this.replica?.isHalted === false) this.services?.requestService.flush();
-    this.peers.flush();
+    // Relayed frames go first, so that a renewal does not wait for this tick's appends.
     this.relay.flush();
+    this.peers.flush();
     this.clients.flush();
     this.inProcessClients.flush();
     // Responses go first. Stream frames use only the remaining capacity.

@@ -66,6 +66,8 @@ export class Bench {
   currentTerm = 5;
   takesMore = true;
   bufferedBytes = 0;
+  /** Whether each message adds to `bufferedBytes`. */
+  buffersSentBytes = false;
   onSnapshot: () => void = () => undefined;
   readonly peers: Peers;
   readonly time = new VirtualTime();
@@ -79,6 +81,7 @@ export class Bench {
       stopDialing: nothing,
       send: (link, message) => {
         if (!this.takesMore) return false;
+        if (this.buffersSentBytes) this.bufferedBytes += message.length;
         for (const frame of decodePeerFrames(message)) this.sent.push({ link, frame });
         return true;
       },

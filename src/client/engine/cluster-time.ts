@@ -97,7 +97,7 @@ class PingTimeProbe {
 }
 
 export class ClusterTime implements ClusterTimeSource {
-  /** The node's last pong carried no cluster time, which means that the node cannot reach the leader. */
+  /** The last ping did not return the cluster time, which suggests that the node cannot reach the leader. */
   isUnavailable = false;
   private readonly context: EngineContext;
   private readonly address: string;
@@ -136,9 +136,9 @@ export class ClusterTime implements ClusterTimeSource {
   }
 
   onPong({ requestId, clusterTimeMs }: PongResponse): void {
-    if (!(this.probe instanceof PingTimeProbe) || this.probe.requestId !== requestId) return;
-    this.isUnavailable = clusterTimeMs === undefined;
-    this.probe.end(clusterTimeMs);
+    if (!(this.probe instanceof PingTimeProbe)) return;
+    // On a slow link, every pong may arrive after its own probe has timed out. An older time is still safe to use.
+    if (this.probe.requestId === requestId || clusterTimeMs !== undefined) this.probe.end(clusterTimeMs);
   }
 
   /** Discards the time, because it is a follower's or the cluster rejected it as too old. */
@@ -160,6 +160,7 @@ export class ClusterTime implements ClusterTimeSource {
     const { nodeId } = this;
     if (this.probe !== undefined || this.backoffTimer.isSet || nodeId === undefined) return undefined;
     const done: ProbeCallback = (clusterTimeMs) => {
+      this.isUnavailable = this.isPinging && clusterTimeMs === undefined;
       this.probe = undefined;
       if (clusterTimeMs === undefined) {
         this.backoffTimer.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);

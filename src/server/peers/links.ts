@@ -5,6 +5,7 @@ import type { Term } from '../../raft/types.js';
 import type { PeerHello } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
+import type { LinkWriter } from './link-writer.js';
 import type { RoundTripMeter } from './round-trip-meter.js';
 
 /**
@@ -33,6 +34,8 @@ export interface OutboundLink extends PeerLink {
   /** When the other side's last handshake frame arrived, to which this side responds at once. */
   lastHandshakeStepMs: Millis;
   readonly meter: RoundTripMeter;
+  /** Sends everything after the handshake. */
+  readonly writer: LinkWriter;
 }
 
 export interface InboundLink extends PeerLink {
@@ -56,6 +59,6 @@ export interface RelayLinks {
   exchangesConditions(peer: NodeId): boolean;
   /** The highest format level that the peer supports; `undefined` while it is not connected. */
   peerFormatLevelMax(peer: NodeId): number | undefined;
-  /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax`. */
+  /** Sends the frame unless the link is down or buffers at least `bufferedBytesMax` of relayed frames. */
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean;
 }

@@ -19,7 +19,7 @@ import type { LinkId, Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Message } from '../../raft/messages.js';
 import type { Term } from '../../raft/types.js';
-import { decodeHandshake, decodePeerFrames, encodePeerFrames, encodePeerMessages } from '../../wire/peers/codec.js';
+import { decodeHandshake, decodePeerFrames, encodePeerFrames } from '../../wire/peers/codec.js';
 import {
   proofBytes,
   type ConditionFrame,
@@ -49,6 +49,7 @@ import {
   buildProof,
   toAuthenticatedPeer,
 } from './local-identity.js';
+import { LinkWriter } from './link-writer.js';
 import type { InboundLink, OutboundLink, PeerLink, RelayLinks, RelayLinkState } from './links.js';
 import {
   rejectionToError,
@@ -153,7 +154,8 @@ export class Peers implements RelayLinks {
   /** Link counts by direction, and unsent bytes. For diagnostics only. */
   get stats(): PeerStats {
     let waitingBytes = 0;
-    for (const link of this.outboundByLink.keys()) waitingBytes += this.options.network.bufferedBytes(link);
+    for (const { link, writer } of this.outboundByLink.values())
+      waitingBytes += this.options.network.bufferedBytes(link) + writer.pausedBytes;
     return { outboundLinkCount: this.outboundByLink.size, inboundLinkCount: this.inboundByLink.size, waitingBytes };
   }
 
@@ -180,6 +182,7 @@ export class Peers implements RelayLinks {
       instanceId: '',
       lastHandshakeStepMs: 0,
       meter: new RoundTripMeter(),
+      writer: new LinkWriter(link, this.options.network, this.options.timers),
     };
     // The network may open a second link to a peer before it closes the first one.
     if (this.outboundByPeer.get(peer)?.stage === 'empty') this.options.onEmptyPeerDisconnected(peer);
@@ -297,7 +300,7 @@ export class Peers implements RelayLinks {
     if (outbound?.stage !== 'authenticated') return false;
     const { network } = this.options;
     if (frame.kind === 'snapshotChunk' && network.bufferedBytes(outbound.link) >= snapshotBacklogBytesMax) return false;
-    return network.send(outbound.link, encodePeerFrames([omitUnsupportedFields(frame, outbound.handshake?.acceptor)]));
+    return outbound.writer.sendNow(omitUnsupportedFields(frame, outbound.handshake?.acceptor));
   }
 
   relayStateFor(peer: NodeId): RelayLinkState {
@@ -307,10 +310,8 @@ export class Peers implements RelayLinks {
   }
 
   sendRelay(peer: NodeId, frame: RelayFrame, bufferedBytesMax: number): boolean {
-    const { network } = this.options;
-    const link = this.relayStateFor(peer) === 'up' ? this.outboundByPeer.get(peer)?.link : undefined;
-    if (link === undefined || network.bufferedBytes(link) >= bufferedBytesMax) return false;
-    return network.send(link, encodePeerFrames([frame]));
+    const outbound = this.relayStateFor(peer) === 'up' ? this.outboundByPeer.get(peer) : undefined;
+    return outbound?.writer.sendRelayed(frame, bufferedBytesMax) ?? false;
   }
 
   flush(): void {
@@ -318,8 +319,7 @@ export class Peers implements RelayLinks {
       if (outbox.length === 0) continue;
       this.outboxes.set(peer, []);
       const outbound = this.outboundByPeer.get(peer);
-      if (outbound?.stage !== 'authenticated') continue;
-      for (const message of encodePeerMessages(outbox)) this.options.network.send(outbound.link, message);
+      if (outbound?.stage === 'authenticated') outbound.writer.sendBatch(outbox);
     }
   }
 
@@ -718,6 +718,7 @@ export class Peers implements RelayLinks {
 
   private removeOutbound(outbound: OutboundLink): void {
     this.outboundByLink.delete(outbound.link);
+    outbound.writer.discard();
     if (this.outboundByPeer.get(outbound.peer) !== outbound) return;
     this.outboundByPeer.delete(outbound.peer);
     this.outboxes.delete(outbound.peer);

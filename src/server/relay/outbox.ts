@@ -1,5 +1,5 @@
 // Queues the requests and responses that this node relays to one peer. They share the peer's link with Raft
-// messages, so they are sent only while the link's buffer is short: a burst of relayed writes or responses
+// messages, so they are sent only while the link buffers few of them: a burst of relayed writes or responses
 // must not delay heartbeats.
 
 import type { NodeId, Timers } from '../../base/env.js';

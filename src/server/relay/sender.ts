@@ -47,7 +47,8 @@ export const relaySenderLimits = { requestsMax: 100_000, bytesMax: 128 * 1_048_5
 const sweepIntervalMs = 250;
 /** The other member enforces a request's timeout. This much longer is allowed for its response to arrive. */
 const responseGraceMs = 250;
-const pingTimeoutMs = 2_000;
+/** No session opens without the response, which takes seconds on a slow link that carries large entries. */
+const pingTimeoutMs = 10_000;
 
 interface PendingRelayedRequest {
   /** The request's id on the link. The frame has the caller's id. */
