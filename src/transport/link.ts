@@ -42,6 +42,8 @@ const closeCodeNormal = 1_000;
 const closeCodeUnsupportedData = 1_003;
 /** The limit documented by `Network.close`. A close frame allows 123 bytes. */
 const closeReasonBytesMax = 120;
+/** The largest masked ping or pong. More input than this without a complete message is a part of one. */
+const controlFrameBytesMax = 131;
 
 const finalFrameOptions = { binary: true, compress: false, fin: true } as const;
 /** A fragment that does not end its message (RFC 6455 §5.4). */
@@ -154,20 +156,21 @@ export class Link {
   /**
    * The periodic liveness check. Pings a link that was silent since the last check, and ends it after
    * `silentChecksMax` silent checks in a row. It counts checks rather than time, because after a process pause
-   * the clock has advanced while the input is still unread. A link that only receives gets an unsolicited
-   * pong: on a slow network the sender's ping would be queued after its data and arrive too late.
+   * the clock has advanced while the input is still unread. A link that only receives, or is in the middle of a
+   * message, gets an unsolicited pong: on a slow network the sender's ping would be queued after its data and arrive
+   * too late.
    */
   checkLiveness(silentChecksMax: number): void {
     // A paused link reads nothing, so its silence means nothing.
     if (this.hasEnded || this.queuedInputBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.lastBytesRead) {
+      const partBytes = received - Math.max(this.lastBytesRead, this.bytesReadAtMessageEnd);
       this.lastBytesRead = received;
       this.silentCheckCount = 0;
       const { bytesWritten } = this.socket;
-      if (bytesWritten === this.sentBytes && this.webSocket.readyState === this.webSocket.OPEN) {
-        this.webSocket.pong();
-      }
+      const needsPong = partBytes > controlFrameBytesMax || bytesWritten === this.sentBytes;
+      if (needsPong && this.webSocket.readyState === this.webSocket.OPEN) this.webSocket.pong();
       this.sentBytes = bytesWritten;
       return;
     }

@@ -102,7 +102,7 @@ class BackupDownload implements Backup {
     this.#request = request;
     this.#pendingReads = new PendingReads(engine);
     this.#pendingOpen = opening;
-    this.#idleTimer = engine.createTimer(() => this.#end(this.#timeoutError()));
+    this.#idleTimer = engine.createTimer(() => this.#checkIdleTimeout());
     this.#hedgeTimer = engine.createTimer(() => this.#open());
     this.#avoidedNodes = new Set(interruptedNodesByEngine.get(engine));
   }
@@ -290,6 +290,12 @@ class BackupDownload implements Backup {
   /** Restarts the inactivity timeout. */
   #resetIdleTimeout(): void {
     this.#idleTimer.set(this.#engine.nowMs() + this.#request.idleTimeoutMs);
+  }
+
+  #checkIdleTimeout(): void {
+    const dueMs = (this.#stream?.slowTransferAtMs ?? -Infinity) + this.#request.idleTimeoutMs;
+    if (dueMs > this.#engine.nowMs()) this.#idleTimer.set(dueMs);
+    else this.#end(this.#timeoutError());
   }
 
   #timeoutError(): KvorumError {

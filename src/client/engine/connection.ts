@@ -141,6 +141,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.streams = new StreamTable({
       clock: context.env.clock,
       roundTripMs: () => this.latencyMs,
+      slowTransferAtMs: () => this.liveness.slowTransferAtMs,
       nextRequestId: () => context.nextRequestId(),
       send: (frame) => {
         // Drop frames that streams send while they are being ended after a lost link.
@@ -361,6 +362,10 @@ export class Connection implements LinkOwner, RequestConnection {
         isForeignServer ? new KvorumError('PROTOCOL', message, { cause: error, details: error.details }) : error,
       );
     }
+  }
+
+  linkProgressed(): void {
+    this.liveness.onProgress(this.context.env.clock.nowMs());
   }
 
   linkClosed(reason: string, isDenied: boolean): void {

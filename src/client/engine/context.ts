@@ -14,6 +14,7 @@ import { TimerQueue } from './timer-queue.js';
 export interface LinkOwner {
   linkOpened(): void;
   linkMessage(message: Uint8Array): void;
+  linkProgressed?(): void;
   linkClosed(reason: string, isDenied: boolean): void;
 }
 

@@ -95,6 +95,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.networkHandler = {
       onOpen: (link) => ownersByLink.get(link)?.linkOpened(),
       onMessage: (link, message) => ownersByLink.get(link)?.linkMessage(message),
+      onProgress: (link) => ownersByLink.get(link)?.linkProgressed?.(),
       onClosed: (link, reason, isDenied = false) => {
         const owner = ownersByLink.get(link);
         ownersByLink.delete(link);

@@ -31,6 +31,8 @@ export interface ClientNetwork {
 export interface ClientNetworkHandler {
   onOpen(link: LinkId): void;
   onMessage(link: LinkId, message: Uint8Array): void;
+  /** A part of a message has arrived, or the node has confirmed that it is receiving one. */
+  onProgress?(link: LinkId): void;
   /**
    * The dial failed or the link broke. `reason` is human-readable, such as `ECONNREFUSED`. `isDenied`: the
    * node denies this client access, and the client has no other certificate to try.

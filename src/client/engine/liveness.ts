@@ -16,9 +16,16 @@ export interface LivenessOwner {
   onPingTimeout(silentMs: number): void;
 }
 
+/** A message that takes this long to arrive shows that the link is slow. */
+const slowTransferMsMin = 250;
+
 export class LivenessMonitor {
   /** The node has stayed silent despite a ping while a response was outstanding. */
   isSuspect = false;
+  /** When a slow message last made progress. Other messages wait behind it. */
+  slowTransferAtMs = -Infinity;
+  /** When the first part of the current message arrived. */
+  private transferStartMs: number | undefined = undefined;
   private readonly context: EngineContext;
   private readonly owner: LivenessOwner;
   private receivedAtMs = 0;
@@ -45,6 +52,15 @@ export class LivenessMonitor {
   }
 
   onReceived(nowMs: number): void {
+    this.transferStartMs = undefined;
+    this.receivedAtMs = nowMs;
+    this.isSuspect = false;
+  }
+
+  /** Like `onReceived`, for bytes that complete no message. */
+  onProgress(nowMs: number): void {
+    this.transferStartMs ??= nowMs;
+    if (nowMs - this.transferStartMs >= slowTransferMsMin) this.slowTransferAtMs = nowMs;
     this.receivedAtMs = nowMs;
     this.isSuspect = false;
   }

@@ -44,19 +44,21 @@ export interface StreamReader {
 export interface StreamHandle {
   /** The serving node; `undefined` if the stream could not be opened. */
   readonly nodeId: string | undefined;
+  /** When a slow message last made progress on the connection. Until then, silence does not mean that the node is stuck. */
+  readonly slowTransferAtMs?: number;
   /** Reports that the reader has consumed this many bytes. */
   markConsumed(bytes: number): void;
   close(): void;
 }
 
-type SendFrame = (frame: OutgoingFrame) => void;
+type StreamConnection = Pick<StreamTableCallbacks, 'send' | 'slowTransferAtMs'>;
 
 class Stream implements StreamHandle {
   readonly streamId: number;
   readonly nodeId: string | undefined;
   private readonly window: StreamWindow;
   private readonly reader: StreamReader;
-  private readonly send: SendFrame;
+  private readonly connection: StreamConnection;
   private readonly onEnded: () => void;
   private isEnded = false;
   /** Bytes that the node may still send; negative if its last frame exceeded the credit. */
@@ -72,7 +74,7 @@ class Stream implements StreamHandle {
     nodeId: string | undefined,
     window: StreamWindow,
     reader: StreamReader,
-    send: SendFrame,
+    connection: StreamConnection,
     onEnded: () => void,
   ) {
     this.streamId = streamId;
@@ -80,8 +82,12 @@ class Stream implements StreamHandle {
     this.window = window;
     this.creditBytes = window.bytes;
     this.reader = reader;
-    this.send = send;
+    this.connection = connection;
     this.onEnded = onEnded;
+  }
+
+  get slowTransferAtMs(): number {
+    return this.connection.slowTransferAtMs();
   }
 
   markConsumed(bytes: number): void {
@@ -96,7 +102,7 @@ class Stream implements StreamHandle {
       const given = Math.min(this.unreturnedCreditBytes, wireLimits.streamCreditBytesMax);
       this.unreturnedCreditBytes -= given;
       this.creditBytes += given;
-      this.send({ kind: 'streamCredit', requestId: this.streamId, bytes: given });
+      this.connection.send({ kind: 'streamCredit', requestId: this.streamId, bytes: given });
     }
   }
 
@@ -104,7 +110,7 @@ class Stream implements StreamHandle {
     if (this.isEnded) return;
     this.isEnded = true;
     this.onEnded();
-    this.send({ kind: 'closeStream', requestId: this.streamId });
+    this.connection.send({ kind: 'closeStream', requestId: this.streamId });
   }
 
   receiveData({ sequence, payload }: StreamData): void {
@@ -135,6 +141,8 @@ export interface StreamTableCallbacks {
   readonly clock: Pick<Clock, 'nowMs'>;
   /** An upper bound of the connection's round trip. */
   roundTripMs(): number;
+  /** See `StreamHandle`. */
+  slowTransferAtMs(): number;
   nextRequestId(): number;
   send(frame: OutgoingFrame): void;
 }
@@ -167,16 +175,15 @@ export class StreamTable {
     assert(this.hasCapacity, `more than ${streamsMax} streams on one connection`);
     const requestId = this.callbacks.nextRequestId();
     const { topic, argument, creditBytes, creditBytesMax = creditBytes } = request;
-    const send: SendFrame = (frame) => this.callbacks.send(frame);
     const window = new StreamWindow(this.windowContext, creditBytes, creditBytesMax);
-    const stream = new Stream(requestId, nodeId, window, reader, send, () => {
+    const stream = new Stream(requestId, nodeId, window, reader, this.callbacks, () => {
       this.streamsById.delete(requestId);
       window.release();
     });
     this.firstStreamId = Math.min(this.firstStreamId, requestId);
     this.lastStreamId = requestId;
     this.streamsById.set(requestId, stream);
-    send({ kind: 'openStream', requestId, topic, argument, creditBytes });
+    this.callbacks.send({ kind: 'openStream', requestId, topic, argument, creditBytes });
     return stream;
   }
 

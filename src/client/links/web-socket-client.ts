@@ -15,6 +15,7 @@ import { platform } from './platform.js';
 import { TlsDial, describeTlsError } from './tls.js';
 import type { CredentialSource } from './tls-credentials.js';
 import type { TokenSource } from './token-source.js';
+import { observeTransfers } from './transfer-progress.js';
 
 export interface WebSocketClientOptions {
   /** Bytes in a socket's buffer above which `send` takes no more. */
@@ -92,6 +93,8 @@ export class WebSocketClient implements ClientNetwork {
     socket.once('upgrade', (response) => {
       const isDirect = isDirectLoopback(response.socket, response.headers[loopbackHeaderName]);
       if (isDirect || dial?.isPeerKvorumNode === true) masks.disable();
+      const onProgress = (): void => this.handler?.onProgress?.(link);
+      socket.once('open', () => observeTransfers(socket, response.socket, platform.nowMs, onProgress));
     });
     this.sockets.set(link, socket);
     this.liveSockets.add(socket);

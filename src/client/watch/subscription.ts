@@ -213,6 +213,7 @@ export class Subscription {
     // The node cannot send while the reader has not consumed earlier batches (flow control), so silence is
     // expected.
     if (this.sink.hasUnreadBatches()) this.receivedAtMs = nowMs;
+    this.receivedAtMs = Math.max(this.receivedAtMs, this.stream?.slowTransferAtMs ?? -Infinity);
     if (nowMs - this.receivedAtMs >= idleTimeoutMs) this.switchNode();
     else this.idleTimer.set(this.receivedAtMs + idleTimeoutMs);
   }
