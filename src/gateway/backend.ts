@@ -126,6 +126,8 @@ export interface ClusterInfo {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly leaderId: string | undefined;
+  /** How long this node has known no leader; 0 while it knows one. */
+  readonly leaderlessMs: number;
   readonly term: number;
   /** The latest revision that this node has applied. */
   readonly revision: Revision;

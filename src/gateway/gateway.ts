@@ -176,12 +176,13 @@ export class Gateway implements Backend {
   cluster(): ClusterInfo | undefined {
     const { stateIfServing } = this.context.node;
     if (stateIfServing === undefined) return undefined;
-    const { raft } = stateIfServing.replica;
+    const { raft, leaderlessMs } = stateIfServing.replica;
     const { revision, compactedRevision, prunedRevision } = stateIfServing.openedStore.stateMachine;
     return {
       clusterId: stateIfServing.bootstrap.clusterId,
       nodeId: stateIfServing.localIdentity.nodeId,
       leaderId: raft.leaderId,
+      leaderlessMs,
       term: raft.currentTerm,
       revision,
       compactedRevision,

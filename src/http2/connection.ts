@@ -44,6 +44,7 @@ export interface ConnectionListener {
 type Phase = 'open' | 'announced' | 'draining' | 'closed' | 'failed';
 
 const goAwayPing = Buffer.from('shutdown');
+const livenessPing = Buffer.from('liveness');
 const noPayload = Buffer.alloc(0);
 /** Some clients send a PRIORITY or WINDOW_UPDATE frame with each request, and a PING with each reset. */
 const overheadPerRequest = 2;
@@ -167,6 +168,11 @@ export class Http2Connection implements FrameHandler, StreamOwner {
     this.lastGoAwayAtMs = nowMs + this.limits.goAwayWaitMs;
     this.queueGoAway(streamIdMax, 'NO_ERROR');
     this.queueControlFrame(frameTypes.ping, 0, 0, goAwayPing);
+  }
+
+  /** Makes a silent client send something. The owner decides how long to wait for that. */
+  ping(): void {
+    if (!this.hasEnded) this.queueControlFrame(frameTypes.ping, 0, 0, livenessPing);
   }
 
   /** Sends the last GOAWAY now. The connection closes when its open streams have. */

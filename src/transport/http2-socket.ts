@@ -24,8 +24,13 @@ export interface Http2SocketOptions {
 const inputBatchBytes = 2_048;
 /** Input and output each get this much time per tick. */
 const timeSliceMs = 4;
-/** TCP keep-alive finds clients that vanished, since a connection with open streams may be silent for long. */
-const keepAliveMs = 30_000;
+/**
+ * A silent client gets a PING, which keeps the connection in the tables of firewalls and finds clients that vanished.
+ * TCP retransmits it throughout an outage. TCP keep-alive would give up after ten seconds, unnoticed by the client.
+ */
+const pingAfterMs = 15_000;
+const pingTimeoutMs = 180_000;
+const livenessCheckMs = 5_000;
 /**
  * How long the socket is still read after the last output. If it were closed while the client is sending, TCP would
  * reset it, and the client would lose what it has not read yet.
@@ -53,6 +58,9 @@ export class Http2Socket implements BufferHolder {
   private wakeTimer: NodeJS.Timeout | undefined;
   private wakeAtMs = Infinity;
   private lingerTimer: NodeJS.Timeout | undefined;
+  private livenessTimer: NodeJS.Timeout | undefined;
+  /** Checks are counted instead of time, because input is still unread when timers fire after a pause of the process. */
+  private silentCheckCount = 0;
 
   constructor({ socket, identity, scheduler, idleAfterMs, admit, requestBudget }: Http2SocketOptions) {
     this.socket = socket;
@@ -63,7 +71,7 @@ export class Http2Socket implements BufferHolder {
     this.requestBudget = requestBudget;
     this.idleAfterMs = idleAfterMs;
     const drop = (): void => this.drop();
-    socket.setKeepAlive(true, keepAliveMs).on('error', drop).on('end', drop).on('close', drop);
+    socket.on('error', drop).on('end', drop).on('close', drop);
     this.closed = new Promise((resolve) => socket.once('close', () => resolve()));
   }
 
@@ -83,7 +91,9 @@ export class Http2Socket implements BufferHolder {
   /** Starts reading. The connection's clock must be `performance.now`, and its `onWork` must call `wake`. */
   start(connection: Http2Connection): void {
     this.connection = connection;
+    this.livenessTimer = setInterval(() => this.checkLiveness(connection), livenessCheckMs).unref();
     this.socket.on('data', (chunk: Buffer) => {
+      this.silentCheckCount = 0;
       connection.receive(chunk);
       if (!connection.wantsInput) this.socket.pause();
       // A client that sends WINDOW_UPDATE frames is still reading its responses.
@@ -112,6 +122,7 @@ export class Http2Socket implements BufferHolder {
   drop(): void {
     clearTimeout(this.wakeTimer);
     clearTimeout(this.lingerTimer);
+    clearInterval(this.livenessTimer);
     this.socket.destroy();
     this.connection?.close();
   }
@@ -138,6 +149,12 @@ export class Http2Socket implements BufferHolder {
     if (connection.hasFailed) this.startLinger();
     if (connection.isFinished && socket.writable) socket.end(() => this.startLinger()).resume();
     if (connection.wakeAtMs !== this.wakeAtMs) this.setWakeTimer(connection.wakeAtMs);
+  }
+
+  private checkLiveness(connection: Http2Connection): void {
+    const silentMs = ++this.silentCheckCount * livenessCheckMs;
+    if (silentMs === pingAfterMs) connection.ping();
+    else if (silentMs >= pingAfterMs + pingTimeoutMs) this.drop();
   }
 
   private write(connection: Http2Connection): void {

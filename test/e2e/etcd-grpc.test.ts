@@ -8,7 +8,7 @@ import {
   type ClientHttp2Stream,
   type OutgoingHttpHeaders,
 } from 'node:http2';
-import { connect as connectTcp } from 'node:net';
+import { connect as connectTcp, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, test, vi } from 'vitest';
 import { etcdErrors } from '../../src/gateway/etcd/errors.js';
@@ -515,4 +515,27 @@ test('the protocol is recognised when its first bytes arrive one by one', async 
   // The fourth byte of an HTTP/2 frame is its type, and 4 is SETTINGS.
   expect((await firstReply(preface))[3]).toBe(4);
   expect((await firstReply('PUT /none HTTP/1.1\r\nhost: a\r\n\r\n')).toString()).toMatch(/^HTTP\/1.1 404/);
+});
+
+test('a silent client gets a PING, and three minutes to respond to it', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const setKeepAlive = vi.spyOn(Socket.prototype, 'setKeepAlive');
+  const { port, sockets } = await serve();
+  const { socket, received } = await dialRaw(port, prefaceAndPut);
+  const untilReceived = (frame: string, count: number) =>
+    until(() => received().filter((other) => other === frame).length === count, frame, received);
+  await untilReceived('HEADERS 1 end', 1);
+  expect(setKeepAlive).not.toHaveBeenCalledWith(true, expect.anything());
+
+  vi.advanceTimersByTime(15_000);
+  await untilReceived('PING liveness', 1);
+  vi.advanceTimersByTime(179_000);
+  socket.write(Buffer.concat([wire.frame('PING', wire.ack, 0, 'liveness'), wire.ping()]));
+  await untilReceived('PING ack 12345678', 1);
+
+  vi.advanceTimersByTime(15_000);
+  await untilReceived('PING liveness', 2);
+  expect(sockets[0]?.isClosed).toBe(false);
+  vi.advanceTimersByTime(180_000);
+  expect(sockets[0]?.isClosed).toBe(true);
 });

@@ -119,7 +119,7 @@ export class EtcdDispatcher implements EtcdServer {
     if (this.isClosed) throw etcdErrors.stopped;
     const { context, authenticate } = this.options;
     const cluster = context.backend.cluster();
-    if (call.requiresLeader && cluster?.leaderId === undefined) await this.awaitLeader(call);
+    if (call.requiresLeader && cluster?.leaderId === undefined) await this.awaitLeader(name, call);
     const isPrepared = cluster !== undefined && cluster.formatLevel >= etcdApiLevel && cluster.revision > 0;
     if (!isPrepared) await this.checkFormatLevel(call);
     const principal = authenticate?.(name, call) ?? call.principal;
@@ -133,11 +133,14 @@ export class EtcdDispatcher implements EtcdServer {
     if (!isPrepared && context.cluster().revision === 0) await context.ensureNonZeroRevision(call);
   }
 
-  private async awaitLeader(call: EtcdCall): Promise<void> {
+  private async awaitLeader(name: MethodName, call: EtcdCall): Promise<void> {
     const { context } = this.options;
-    const endMs = Math.min(context.nowMs() + context.settings.electionTimeoutMs, call.deadlineMs);
+    // A new keep-alive stream ends when the open ones do, and with the same error: see `KeepAliveBatcher.serve`.
+    const isKeepAlive = name === 'Lease.LeaseKeepAlive';
+    const waitedMs = isKeepAlive ? (context.backend.cluster()?.leaderlessMs ?? 0) : 0;
+    const endMs = Math.min(context.nowMs() + context.settings.electionTimeoutMs - waitedMs, call.deadlineMs);
     while (context.backend.cluster()?.leaderId === undefined) {
-      if (call.isCancelled || context.nowMs() >= endMs) throw etcdErrors.noLeader;
+      if (call.isCancelled || context.nowMs() >= endMs) throw isKeepAlive ? etcdErrors.timedOut : etcdErrors.noLeader;
       await context.sleep(leaderPollMs);
     }
   }

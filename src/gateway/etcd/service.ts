@@ -87,6 +87,8 @@ export interface ResponseStream<Response> {
   waitForDrain(): Promise<void>;
   /** Whether the call should end once the client has sent its last request and nothing remains to report. */
   readonly endsWhenIdle: boolean;
+  /** Whether the transport has no pings, so that only responses keep a quiet connection open. */
+  readonly needsHeartbeats?: boolean;
 }
 
 /** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */

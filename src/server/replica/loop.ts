@@ -67,6 +67,8 @@ export class RaftLoop {
   /** For each WAL write in flight, oldest first: the messages to send once it is durable. */
   private readonly messagesByPendingWrite: Message[][] = [];
   private leadership: Leadership;
+  /** When this node last lost its leader, or else when it started. */
+  private leaderLostAtMs: number;
   private configuration: Configuration;
   private timer: TimerHandle | undefined;
   private timerDueMs = Infinity;
@@ -81,6 +83,7 @@ export class RaftLoop {
     this.peers = options.peers;
     this.timerLateThresholdMs = options.timerLateThresholdMs;
     this.leadership = this.currentLeadership();
+    this.leaderLostAtMs = this.clock.nowMs();
     this.configuration = this.raft.configuration;
     this.armTimer(this.raft.deadlineMs);
   }
@@ -88,6 +91,11 @@ export class RaftLoop {
   /** Whether a WAL write is in flight. A new proposal would have to wait for it anyway. */
   get isLogBusy(): boolean {
     return this.messagesByPendingWrite.length > 0;
+  }
+
+  /** How long this node has known no leader; 0 while it knows one. */
+  get leaderlessMs(): number {
+    return this.leadership.leaderId === undefined ? this.clock.nowMs() - this.leaderLostAtMs : 0;
   }
 
   /**
@@ -187,6 +195,7 @@ export class RaftLoop {
     const isLeader = role === 'leader';
     if (leaderId === before.leaderId && currentTerm === before.term && isLeader === before.isLeader) return;
     this.leadership = this.currentLeadership();
+    if (before.leaderId !== undefined) this.leaderLostAtMs = this.clock.nowMs();
     this.outputHandler.onLeadershipChanged(this.leadership, before);
   }
 

@@ -295,6 +295,11 @@ export class Replica implements RaftOutputHandler {
     if (isOwn) this.context.fail(divergedHistoryError(divergence));
   }
 
+  /** See `RaftLoop.leaderlessMs`. */
+  get leaderlessMs(): number {
+    return this.loop.leaderlessMs;
+  }
+
   onLeadershipChanged(now: Leadership, before: Leadership): void {
     const { leaderId, term, isLeader } = now;
     assert(term >= before.term, () => `the term went back from ${before.term} to ${term}`);

@@ -18,6 +18,7 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
    * cache if the response stayed open.
    */
   readonly endsWhenIdle = true;
+  readonly needsHeartbeats = true;
   private readonly format: ResponseFormatter<Response>;
   private chunks: Chunk[] = [];
   private unsentBytes = 0;

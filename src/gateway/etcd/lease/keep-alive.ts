@@ -12,6 +12,7 @@ import type { MethodRequest, MethodResponse } from '../proto/methods.js';
 import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import { isLeaseId } from './ids.js';
+import { LeaderLossMonitor } from './leader-loss.js';
 
 type Response = MethodResponse<'Lease.LeaseKeepAlive'>;
 
@@ -33,10 +34,12 @@ export class KeepAliveBatcher {
   private readonly context: EtcdContext;
   /** The batch that each principal is still filling. */
   private readonly batchesByPrincipal = new Map<string, RenewalBatch>();
+  private readonly leaderLoss: LeaderLossMonitor;
   private pendingRequestCount = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
+    this.leaderLoss = new LeaderLossMonitor(context);
   }
 
   /** Responds in the order of the requests, and resolves after the response to the last one. */
@@ -52,6 +55,8 @@ export class KeepAliveBatcher {
         if (!requests.isEnded) reject(etcdErrors.stopped);
       };
       const ignoreDrain = this.context.onDrain(() => void responded.then(endOpenStream, reject));
+      // After "no leader", etcd's Go client would stop renewing the leases whose context requires a leader.
+      const ignoreLoss = call.requiresLeader ? this.leaderLoss.onLoss(() => reject(etcdErrors.timedOut)) : undefined;
       const read = async (): Promise<void> => {
         let pending = 0;
         for await (const { ID } of requests) {
@@ -67,7 +72,7 @@ export class KeepAliveBatcher {
         }
         await responded;
       };
-      read().finally(ignoreDrain).then(resolve, reject);
+      read().finally(ignoreDrain).finally(ignoreLoss).then(resolve, reject);
     });
   }
 

@@ -28,6 +28,11 @@ const progressRetryMsMax = 500;
 const progressThrottleWatcherCount = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
+/**
+ * A stream that needs heartbeats gets a progress notification after this much silence, so that firewalls and proxies keep
+ * its connection. Whitespace would not do, because etcd3gw parses every chunk as JSON.
+ */
+const heartbeatAfterMs = 15_000;
 
 /** What all watch streams of a node share. */
 interface SharedWatchResources {
@@ -65,6 +70,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
   private progressTimer: TimerHandle | undefined;
   private progressRetryCount = 0;
   private notifyTimer: TimerHandle | undefined;
+  private heartbeatTimer: TimerHandle | undefined;
   private isProgressDeferred = false;
   private isHalfClosed = false;
   private isEnded = false;
@@ -88,6 +94,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
       this.finishServing = (error) => (error === undefined ? resolve() : reject(error));
       if (this.call.isCancelled) return this.end();
       this.call.signal.addEventListener('abort', () => this.end());
+      if (this.responses.needsHeartbeats === true) this.scheduleHeartbeat(heartbeatAfterMs);
       this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
     });
   }
@@ -275,6 +282,18 @@ class WatchStream implements WatcherOwner, WatchTransport {
     });
   }
 
+  private scheduleHeartbeat(delayMs: number): void {
+    this.heartbeatTimer = this.context.backend.env.timers.set(Math.ceil(delayMs), () => {
+      let lastSentMs = -Infinity;
+      for (const watcher of this.watchers.values()) lastSentMs = Math.max(lastSentMs, watcher.lastSentMs);
+      const remainingMs = lastSentMs + heartbeatAfterMs - this.context.nowMs();
+      if (remainingMs > 0) return this.scheduleHeartbeat(remainingMs);
+      const [oldest] = this.watchers.values();
+      if (this.responses.isWritable) oldest?.sendHeartbeat();
+      this.scheduleHeartbeat(heartbeatAfterMs);
+    });
+  }
+
   private endIfIdle(): void {
     if (this.responses.endsWhenIdle && this.isHalfClosed && this.watchers.size === 0) this.end();
   }
@@ -283,7 +302,8 @@ class WatchStream implements WatcherOwner, WatchTransport {
     if (this.isEnded) return;
     this.isEnded = true;
     const { timers } = this.context.backend.env;
-    for (const timer of [this.progressTimer, this.notifyTimer]) if (timer !== undefined) timers.clear(timer);
+    for (const timer of [this.progressTimer, this.notifyTimer, this.heartbeatTimer])
+      if (timer !== undefined) timers.clear(timer);
     for (const watcher of this.watchers.values()) watcher.close();
     this.finishServing(error);
   }

@@ -156,6 +156,11 @@ export class Watcher implements WatchListener, RevisionEventCollector {
     if (revision !== undefined) this.send({}, revision);
   }
 
+  /** Like `notifyProgress`, but repeats the last header if the watch may name no later revision. */
+  sendHeartbeat(): void {
+    if (!this.isCreatePending) this.send({}, this.syncedRevision() ?? this.reportedRevision);
+  }
+
   onEvents(frames: readonly WatchEvent[], bytes: number, hasMore: boolean): void {
     if (this.isClosed) return;
     const { owner } = this;
