@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 /** Each name is a file in this directory. */
 const benchmarks = new Map([
   ['access', 'the cost of access control, and of many logins at once'],
+  ['chaos', 'how often kvorum chaos finds each planted bug'],
   ['cli-start', 'kvorum get from start to exit, compared with an empty Node process'],
   ['cold', 'a new cluster, and 20 puts a second, compared with etcd'],
   ['compare', 'CPU time and latency compared with an earlier commit'],

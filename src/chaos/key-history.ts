@@ -39,13 +39,18 @@ export class KeyHistoryRecorder {
 
   add(change: Omit<KeyChange, 'key' | 'value'>, key: Uint8Array, value: Uint8Array | undefined): void {
     const kept = this.changeCount++ < keptChangesPerEnd ? this.firstChanges : this.lastChanges;
-    kept.push({ ...change, key: shorten(key, escapeKey), value: value && shorten(value, escapeBytes) });
+    kept.push({ ...change, key: formatKey(key), value: value && shorten(value, escapeBytes) });
     if (this.lastChanges.length > 2 * keptChangesPerEnd) this.lastChanges = this.lastChanges.slice(-keptChangesPerEnd);
   }
 
   addGap(description: string): void {
     this.gaps.add(description);
   }
+}
+
+/** The key as the report shows it: escaped, and shortened if it is long. */
+export function formatKey(key: Uint8Array): string {
+  return shorten(key, escapeKey);
 }
 
 function shorten(bytes: Uint8Array, escape: (bytes: Uint8Array) => string): string {

@@ -38,6 +38,9 @@ export const wildcardDialerId = '*';
  */
 export const sharedProgramDialerId = '*programs';
 
+/** Bytes for a program that has sent nothing for this long are taken for watch events, not for a response. */
+const requestAgeMsMax = 500;
+
 export class ProxiedLinks {
   private readonly programIds: readonly string[];
   private readonly links: Link[] = [];
@@ -89,6 +92,20 @@ export class ProxiedLinks {
     const isOpen = (dialer: string): boolean =>
       this.links.some(({ from, proxy }) => from === dialer && proxy.openConnectionCount > 0);
     return isOpen(programId) || (this.dialCount(programId) > 0 && isOpen(sharedProgramDialerId));
+  }
+
+  /**
+   * The likely author of a write that has just been applied: of the programs that have delayed bytes on their way, the
+   * one that sent last. Bytes in a shared proxy are attributed to the first program.
+   */
+  findAwaitingResponse(programIds: readonly string[]): string | undefined {
+    let latest = { id: undefined as string | undefined, sinceMs: performance.now() - requestAgeMsMax };
+    for (const { from, proxy } of this.links) {
+      const id = from === sharedProgramDialerId ? programIds[0] : programIds.find((one) => one === from);
+      const sinceMs = proxy.awaitsResponseSinceMs;
+      if (id !== undefined && sinceMs > latest.sinceMs) latest = { id, sinceMs };
+    }
+    return latest.id;
   }
 
   addRule(rule: LinkRule): void {

@@ -24,16 +24,17 @@ export class ProgramActivity {
   /** A delete has no value by which to recognize it. */
   private readonly ignoredKeys = new Set<string>();
 
-  /** `entry` is `undefined` for a delete. */
-  onKeyChanged(key: string, entry: StoredValue | undefined, nowNs: number): void {
-    if (entry === undefined && this.ignoredKeys.delete(key)) return;
+  /** `entry` is `undefined` for a delete. Returns whether the change counts. */
+  onKeyChanged(key: string, entry: StoredValue | undefined, nowNs: number): boolean {
+    if (entry === undefined && this.ignoredKeys.delete(key)) return false;
     if (entry !== undefined && isLockOrRegistration(key, entry)) {
       if (this.ignoredKeys.size < ignoredKeysMax) this.ignoredKeys.add(key);
-      return;
+      return false;
     }
     this.changeCount += 1;
     const bucket = Math.floor(nowNs / bucketNs);
     this.countByBucket.set(bucket, (this.countByBucket.get(bucket) ?? 0) + 1);
+    return true;
   }
 
   /** The changes that were seen in this period, which is rounded outwards to tenths of a second. */

@@ -1,5 +1,5 @@
 // Follows what the user's programs store during a chaos run, bypassing the proxies: it watches their keys for the
-// report, and lists their leases for the faults that outlast one.
+// report and the aimed kills, and lists their leases for the faults that outlast one.
 
 import { fromByteString, prefixEnd } from '../base/bytes.js';
 import { connect, KvorumError } from '../client/index.js';
@@ -8,9 +8,10 @@ import { leaseTimes } from '../client/leases/lease-times.js';
 import { requestRecordsPrefix } from '../server/access/request-records.js';
 import { abortableSleep, type RunClock } from './clock.js';
 import { toTlsProvider } from './control.js';
-import { KeyHistoryRecorder, type KeyHistory } from './key-history.js';
+import { formatKey, KeyHistoryRecorder, type KeyHistory } from './key-history.js';
 import { ProgramActivity } from './program-activity.js';
 import { ProgramLeases } from './program-leases.js';
+import { WriteKinds, type ChangedKey } from './write-kinds.js';
 
 export interface ProgramObserverOptions {
   /** The nodes' own addresses. */
@@ -31,6 +32,7 @@ const catchUpTimeoutMs = 5_000;
 export class ProgramObserver {
   readonly leases = new ProgramLeases();
   readonly activity = new ProgramActivity();
+  readonly writeKinds = new WriteKinds();
   private readonly options: ProgramObserverOptions;
   private readonly recorder = new KeyHistoryRecorder();
   private readonly stopController = new AbortController();
@@ -97,13 +99,21 @@ export class ProgramObserver {
           : 'Some changes were compacted before they could be recorded.',
       );
     }
+    const keysByRevision = new Map<number, ChangedKey[]>();
     for (const { key, keyText, revision, entry } of events) {
       const leaseId = entry?.leaseId ?? 0;
       this.leases.onKeyChanged(keyText, leaseId, atNs);
       if (kind !== 'changes') continue;
-      this.activity.onKeyChanged(keyText, entry, atNs);
       this.recorder.add({ atNs, revision, hasLease: leaseId !== 0 }, key, entry?.value);
+      if (!this.activity.onKeyChanged(keyText, entry, atNs)) continue;
+      const keys = keysByRevision.get(revision) ?? [];
+      keys.push({
+        key: formatKey(key),
+        action: entry === undefined ? 'delete' : entry.version === 1 ? 'create' : 'update',
+      });
+      keysByRevision.set(revision, keys);
     }
+    for (const keys of keysByRevision.values()) this.writeKinds.onWrite(keys, atNs);
   }
 
   /** Finds out which of the listed leases implement the TTL of keys. Only new leases need a request. */

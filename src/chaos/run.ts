@@ -325,11 +325,12 @@ export class ChaosRun {
   private runPlan(): Promise<void> {
     const { isPaced, faults, durationMs } = this.options.plan;
     if (isPaced !== true) return this.injector.run(faults);
-    return this.injector.runPaced(faults, {
+    const pacing = {
       durationMs,
-      hasServed: (afterNs) => this.lastServedCallNs > afterNs,
+      hasServed: (afterNs: number) => this.lastServedCallNs > afterNs,
       changeCount: () => this.programObserver?.activity.changeCount ?? 0,
-    });
+    };
+    return this.injector.runPaced(faults, pacing, this.programObserver?.writeKinds);
   }
 
   /** Counts from the first fault on, because what a service writes at its first start does not show that it worked. */

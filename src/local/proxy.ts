@@ -96,6 +96,11 @@ export class Proxy {
     return this.connections.size;
   }
 
+  /** When the dialer last sent bytes on a connection whose responses are now delayed, or `-Infinity`. */
+  get awaitsResponseSinceMs(): number {
+    return [...this.connections].reduce((latest, one) => Math.max(latest, one.awaitsResponseSinceMs), -Infinity);
+  }
+
   setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
     this.forwardShape = forward;
     this.backwardShape = backward;
@@ -157,6 +162,10 @@ class ProxiedConnection {
     node.once('close', closed);
   }
 
+  get awaitsResponseSinceMs(): number {
+    return this.backwardPipe.hasBufferedBytes ? this.forwardPipe.lastDataAtMs : -Infinity;
+  }
+
   setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
     this.forwardPipe.setTrafficShape(forward);
     this.backwardPipe.setTrafficShape(backward);
@@ -188,6 +197,7 @@ interface Chunk {
  * ones.
  */
 class Pipe {
+  lastDataAtMs = -Infinity;
   private readonly source: Socket;
   private readonly sink: Socket;
   private readonly path: OneWayPath;
@@ -223,6 +233,10 @@ class Pipe {
     sink.once('close', () => this.discardChunks());
   }
 
+  get hasBufferedBytes(): boolean {
+    return this.bufferedBytes > 0;
+  }
+
   setTrafficShape(flow: TrafficShape): void {
     if (this.trafficShape.mode === 'drop' && flow.mode !== 'drop' && this.hasDroppedBytes) {
       this.onBroken();
@@ -253,6 +267,7 @@ class Pipe {
 
   private onData(bytes: Buffer): void {
     if (this.sink.destroyed) return;
+    this.lastDataAtMs = performance.now();
     if (this.trafficShape.mode !== 'drop') this.bufferedBytes += bytes.length;
     const { burstBytes } = this.path;
     for (let start = 0; start < bytes.length; start += burstBytes) this.push(bytes.subarray(start, start + burstBytes));

@@ -1,50 +1,25 @@
-// The table of planted bugs in docs/guides/chaos.md: `kvorum chaos` with its default settings finds each bug of the
-// example with at least nine of ten seeds, and passes the correct program with all ten. It also finds one of
-// them on an overloaded machine.
+// The table of planted bugs in docs/guides/chaos.md: `kvorum chaos` with its default settings finds each bug, and passes
+// the correct programs. The benchmark `chaos` measures how often it finds them.
 
-import { afterEach, expect, test } from 'vitest';
+import { afterAll, expect, test, vi } from 'vitest';
 import { cleanUpAll } from '../e2e/processes.js';
-import { plantedBugs, runExample, type ExampleRun, type PlantedBug } from './planted-bugs.js';
+import { testTimeoutMs } from '../waiting.js';
+import { isFound, plantedBugs, programs, runPrograms, type PlantedBug } from './planted-bugs.js';
 
-afterEach(cleanUpAll);
+afterAll(cleanUpAll);
+vi.setConfig({ maxConcurrency: 2, testTimeout: 3 * testTimeoutMs });
 
-const seeds = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
-const concurrentRuns = Number(process.env['KVORUM_CHAOS_RUNS'] ?? 2);
-const timeoutMs = seeds.length * 300_000;
-
-/** Returns the seeds whose run is not as expected, and prints every result. */
-async function findUnexpectedSeeds(
-  bug: PlantedBug | undefined,
-  isExpected: (run: ExampleRun) => boolean,
-  { runSeeds = seeds, runsAtOnce = concurrentRuns } = {},
-): Promise<number[]> {
-  const unexpected: number[] = [];
-  const waiting = [...runSeeds];
-  const runWaitingSeeds = async (): Promise<void> => {
-    for (let seed = waiting.shift(); seed !== undefined; seed = waiting.shift()) {
-      const run = await runExample(bug, ['--seed', String(seed)]);
-      if (!isExpected(run)) unexpected.push(seed);
-      const result = isExpected(run) ? 'as expected' : `NOT as expected\n${run.stdout}`;
-      console.log(`${bug?.name ?? 'the correct program'}, seed ${seed}: exit code ${run.code}, ${result}`);
-    }
-  };
-  await Promise.all(Array.from({ length: runsAtOnce }, runWaitingSeeds));
-  return unexpected;
-}
-
-test.for<PlantedBug>(Object.values(plantedBugs))('a default run finds $name', { timeout: timeoutMs }, async (bug) => {
-  const missed = await findUnexpectedSeeds(bug, ({ code, findings }) => code === 16 && bug.symptom.test(findings));
-  expect(missed.length, `missed with the seeds ${missed.join(', ')}`).toBeLessThanOrEqual(1);
+test.concurrent.for<PlantedBug>(Object.values(plantedBugs))('one of three default runs finds $name', async (bug) => {
+  const runWithSeed = (seed: number) => runPrograms(bug.programs, [bug], ['--seed', String(seed)]);
+  let run = await runWithSeed(1);
+  for (const seed of [2, 3]) if (!isFound(bug, run)) run = await runWithSeed(seed);
+  expect(isFound(bug, run), run.stdout).toBe(true);
 });
 
-// The figure is for two cores. On a larger machine, run this under `taskset -c 0,1`.
-test('six runs at once find the read-modify-write with ten of twelve seeds', { timeout: timeoutMs }, async () => {
-  const bug = plantedBugs.compare;
-  const isFound = ({ code, findings }: ExampleRun): boolean => code === 16 && bug.symptom.test(findings);
-  const missed = await findUnexpectedSeeds(bug, isFound, { runSeeds: [...seeds, 11, 12], runsAtOnce: 6 });
-  expect(missed.length, `missed with the seeds ${missed.join(', ')}`).toBeLessThanOrEqual(2);
-});
-
-test('a default run passes the correct program', { timeout: timeoutMs }, async () => {
-  expect(await findUnexpectedSeeds(undefined, ({ code }) => code === 0)).toEqual([]);
+test.concurrent.for([
+  ...[1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((seed) => ['shop', seed] as const),
+  ...[1, 2].map((seed) => ['bookings', seed] as const),
+])('a default run passes the correct %s with seed %i', async ([name, seed]) => {
+  const { code, stdout } = await runPrograms(programs[name], [], ['--seed', String(seed)]);
+  expect(code, stdout).toBe(0);
 });

@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { plantedBugs, runExample } from '../chaos/planted-bugs.js';
+import { plantedBugs, programs, runPrograms } from '../chaos/planted-bugs.js';
 import { freePorts } from '../ports.js';
 import { cleanUpAll } from './processes.js';
 
@@ -14,7 +14,7 @@ test('the default faults find a watch that resumes without its revision, and the
   const ports = await freePorts(3);
   // The second fault kills the service. The run is too short to outlast its lock, which would postpone the kill.
   const flags = ['--seed', '1', '--seconds', '20', '--verbose', '--port', String(ports[0])];
-  const { code, stdout, directory, verdict, findings } = await runExample(plantedBugs.watch, flags);
+  const { code, stdout, directory, verdict, findings } = await runPrograms(programs.shop, [plantedBugs.watch], flags);
   expect(findings, stdout).toMatch(plantedBugs.watch.symptom);
   expect(code).toBe(16);
   expect(verdict.programChanges).toBeGreaterThan(0);

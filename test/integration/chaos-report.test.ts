@@ -119,6 +119,20 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     expect(view.problems).toEqual([]);
   });
 
+  test("shows the user's keys first, and the kit's on request", async () => {
+    const keys = [`mails/q/3/${'0'.repeat(20)}`, 'mails/t/1', 'mails/total', 'other/t/1'];
+    const changes = keys.map((key) => ({ atNs: loadFromNs, revision: 100, key, value: '1', hasLease: false }));
+    const html = report({ keyHistory: { changes, omittedCount: 0, gaps: [] }, programChangeCount: 3 });
+    expect(html).toContain('4 changes in the whole run. The verdict counts 3 of them');
+    const view = await browser.open(page(html), 360, 900, 'light');
+    const shown = `[...document.querySelectorAll('#key-history tbody tr:not([class], [hidden])')].map((row) => row.cells[2].textContent)`;
+    expect(await view.evaluate(shown)).toEqual(keys.slice(2));
+    expect(await view.evaluate(`document.getElementById('kit-keys').click(); ${shown}`)).toEqual([
+      ...keys.slice(2),
+      ...keys.slice(0, 2),
+    ]);
+  });
+
   test('names a fault and a term on the timeline only where the name fits', async () => {
     const fromNs = loadFromNs + 2e9;
     const [phase, ...phases] = evidence().statePeriods;

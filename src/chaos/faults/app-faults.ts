@@ -5,6 +5,7 @@ import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
 import type { ProxiedLinks } from '../links.js';
 import type { AppControl } from '../programs.js';
+import type { KillAimer, KillTarget } from './aimed-kills.js';
 
 const signalByFault = { 'app-kill': 'SIGKILL', 'app-restart': 'SIGTERM', 'app-pause': 'SIGSTOP' } as const;
 
@@ -43,18 +44,24 @@ export class AppFaults {
     return [...this.startupById].some(([id, { dialCount }]) => dialCount > 0 && !this.hasDialed(id));
   }
 
-  /** Resolves with the service and a description when the fault has ended, or with `undefined` if no service is available. */
+  /**
+   * Resolves with the service and a description when the fault has ended, or with `undefined` if no service is available.
+   * With an `aimer`, the fault waits for a write and hits its author, so no other fault may run meanwhile.
+   */
   async inject(
     kind: keyof typeof signalByFault,
     prng: Prng,
     wait: () => Promise<void>,
+    aimer?: KillAimer,
   ): Promise<{ readonly appId: string; readonly words: string } | undefined> {
     const signal = signalByFault[kind];
     if (this.appIdsAwaitingFault.length === 0) this.appIdsAwaitingFault = prng.shuffle(this.apps.appIds);
-    const id = this.appIdsAwaitingFault.find(
+    const dueId = this.appIdsAwaitingFault.find(
       (one) => !this.faultedAppIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
     );
-    if (id === undefined) return undefined;
+    if (dueId === undefined) return undefined;
+    const target = await aimer?.aim([dueId, ...this.apps.appIds.filter((other) => other !== dueId)]);
+    const id = target?.appId ?? dueId;
     this.appIdsAwaitingFault = this.appIdsAwaitingFault.filter((other) => other !== id);
     this.faultedAppIds.add(id);
     if (signal === 'SIGSTOP') {
@@ -62,16 +69,23 @@ export class AppFaults {
       await wait();
       this.apps.signalApp(id, 'SIGCONT');
     } else {
-      await this.restart(id, signal, wait);
+      await this.restart(id, signal, wait, target);
     }
     this.faultedAppIds.delete(id);
-    return { appId: id, words: `${signal} to ${id}` };
+    const moment = target === undefined ? '' : ` after the write of ${target.key}`;
+    return { appId: id, words: `${signal} to ${id}${moment}` };
   }
 
-  private async restart(id: string, signal: 'SIGKILL' | 'SIGTERM', wait: () => Promise<void>): Promise<void> {
+  private async restart(
+    id: string,
+    signal: 'SIGKILL' | 'SIGTERM',
+    wait: () => Promise<void>,
+    target?: KillTarget,
+  ): Promise<void> {
     const before = this.startupById.get(id)?.startupTimeoutMs;
     const startupTimeoutMs = before === undefined ? startupMsMin : before * (this.hasDialed(id) ? 1 : 2);
     await this.apps.stopApp(id, signal);
+    target?.release();
     await wait();
     this.startupById.set(id, { atNs: this.clock.nowNs(), dialCount: this.links.dialCount(id), startupTimeoutMs });
     this.apps.startApp(id);

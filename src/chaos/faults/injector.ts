@@ -15,6 +15,8 @@ import { planNetworkFault, type NetworkFault } from './network-faults.js';
 import { endStorageFaults, injectStorageFault } from './storage-faults.js';
 import type { AppControl } from '../programs.js';
 import type { ProgramLeases } from '../program-leases.js';
+import type { WriteKinds } from '../write-kinds.js';
+import { KillAimer } from './aimed-kills.js';
 import { FaultPacer, type Pacing } from './pacer.js';
 import { AppFaults } from './app-faults.js';
 import { LeaseFaults, type UntestedLease } from './lease-faults.js';
@@ -103,6 +105,12 @@ const joinTimeoutMs = 60_000;
 const postponedGapMs = 2_200;
 const postponedPollMs = 100;
 
+/**
+ * A default run has time for only about four planned kills, so each is repeated while a kind of write has had none.
+ * The limits leave time for the other faults.
+ */
+const extraKillsMax = { inRow: 2, inRun: 6 } as const;
+
 export class FaultInjector {
   private readonly options: InjectorOptions;
   private readonly stopController = new AbortController();
@@ -118,9 +126,14 @@ export class FaultInjector {
   /** The kinds of which a planned fault has begun, or has been postponed. */
   private readonly dueKinds = new Set<FaultName>();
   private postponedFaultsEnded: Promise<void> = Promise.resolve();
+  /** Set only for a paced plan. */
+  private killAimer: KillAimer | undefined;
+  /** Faults that the plan does not list are numbered after those that it does. */
+  private lastFaultId: number;
 
   constructor(options: InjectorOptions) {
     this.options = options;
+    this.lastFaultId = options.leases?.plan.faults.length ?? 0;
     this.appFaults = options.apps && new AppFaults(options.apps, options.links, options.clock);
     this.leaseFaults = this.createLeaseFaults();
     // Every active fault listens to this signal.
@@ -130,7 +143,6 @@ export class FaultInjector {
   private createLeaseFaults(): LeaseFaults | undefined {
     const { apps, leases, links, clock, onRecord } = this.options;
     if (apps === undefined || apps.appIds.length === 0 || leases === undefined) return undefined;
-    let lastId = leases.plan.faults.length;
     return new LeaseFaults({
       planned: leases.plan.leaseFaults,
       durationMs: leases.plan.durationMs,
@@ -143,7 +155,7 @@ export class FaultInjector {
       waitForOtherFaults: () => Promise.all(this.running),
       onAttempt: ({ kind, appId, words, fromNs, outlastedLease }) => {
         const targets = { nodes: [], pairs: [], programs: [appId], ...(outlastedLease ? { outlastedLease } : {}) };
-        onRecord({ id: ++lastId, kind, words, done: 'done', fromNs, toNs: clock.nowNs(), ...targets });
+        onRecord({ id: ++this.lastFaultId, kind, words, done: 'done', fromNs, toNs: clock.nowNs(), ...targets });
       },
     });
   }
@@ -181,8 +193,9 @@ export class FaultInjector {
   }
 
   /** Like `run`, but with one fault at a time, each after the programs have recovered, until the time is up. */
-  async runPaced(faults: readonly PlannedFault[], pacing: Pacing): Promise<void> {
-    const { clock, nodeIds, isHealthy } = this.options;
+  async runPaced(faults: readonly PlannedFault[], pacing: Pacing, kinds?: WriteKinds): Promise<void> {
+    const { clock, nodeIds, isHealthy, links } = this.options;
+    this.killAimer = kinds && new KillAimer({ kinds, links, clock, signal: this.stopController.signal });
     const pacer = new FaultPacer({
       ...pacing,
       clock,
@@ -192,17 +205,28 @@ export class FaultInjector {
     });
     const leaseFaultsEnded = this.leaseFaults?.run(clock.nowNs());
     const isLeaseFaultActive = (): boolean => this.leaseFaults?.isActive === true;
-    let previousEndMs = 0;
-    for (const fault of faults) {
+    /** Resolves with whether the fault has run. */
+    const runFault = async (fault: PlannedFault, workMs: number): Promise<boolean> => {
       do {
         while (isLeaseFaultActive()) await abortableSleep(postponedPollMs);
-        await pacer.waitForProgress(fault.atMs - previousEndMs, !appFaults.includes(fault.kind));
+        await pacer.waitForProgress(workMs, !appFaults.includes(fault.kind));
       } while (isLeaseFaultActive());
-      if (pacer.remainingMs === 0) break;
-      previousEndMs = fault.atMs + fault.durationMs;
-      if (this.leaseFaults?.displaces(fault.kind) === true) this.recordDisplaced(fault);
+      if (pacer.remainingMs === 0) return false;
+      const isDisplaced = this.leaseFaults?.displaces(fault.kind) === true;
+      if (isDisplaced) this.recordDisplaced(fault);
       else this.begin({ ...fault, durationMs: Math.min(fault.durationMs, pacer.remainingMs) });
       await this.running.at(-1);
+      return !isDisplaced;
+    };
+    let previousEndMs = 0;
+    let extraKillCount = 0;
+    for (const fault of faults) {
+      let hasKilled = (await runFault(fault, fault.atMs - previousEndMs)) && fault.kind === 'app-kill';
+      const countMax = Math.min(extraKillCount + extraKillsMax.inRow, extraKillsMax.inRun);
+      for (; hasKilled && extraKillCount < countMax && this.killAimer?.hasUntestedKind === true; extraKillCount++)
+        hasKilled = await runFault({ ...fault, id: ++this.lastFaultId }, 0);
+      if (pacer.remainingMs === 0) break;
+      previousEndMs = fault.atMs + fault.durationMs;
     }
     await leaseFaultsEnded;
   }
@@ -354,6 +378,7 @@ export class FaultInjector {
       case 'certificates':
         return toFaultEffect(await this.options.control?.renewCertificates(prng.chance(0.5), durationMs, signal));
       case 'app-kill':
+        return this.appFaults?.inject(kind, prng, wait, this.killAimer);
       case 'app-restart':
       case 'app-pause':
         return this.appFaults?.inject(kind, prng, wait);

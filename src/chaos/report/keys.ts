@@ -6,6 +6,7 @@ import { formatCount, formatNumber, formatPreciseTime } from '../format.js';
 import { keptChangesPerEnd, type KeyChange, type KeyHistory } from '../key-history.js';
 import type { ChaosEvidence } from '../run.js';
 import { escapeHtml } from './html.js';
+import { findKitKeys } from './kit-keys.js';
 
 interface Row {
   readonly atNs: number;
@@ -19,7 +20,7 @@ const changesHtmlLengthMax = 4_000_000;
 
 /** Empty for a run without programs. */
 export function renderKeyHistory(evidence: ChaosEvidence): string {
-  const { keyHistory, loadFromNs } = evidence;
+  const { keyHistory, loadFromNs, programChangeCount } = evidence;
   if (keyHistory === undefined) return '';
   const heading = '<section aria-label="Your keys"><h2>Your keys, between the faults</h2>';
   const gaps = keyHistory.gaps.map((gap) => `<p>${escapeHtml(gap)}</p>`).join('');
@@ -35,8 +36,13 @@ export function renderKeyHistory(evidence: ChaosEvidence): string {
     omittedCount === 0
       ? ''
       : ` ${formatNumber(omittedCount)} from the middle of the run are left out; <code>kvorum history KEY</code> shows them in the nodes' data, which is kept unless the run passed.`;
-  return `${heading}<p>Your programs made ${total}. Each is shown at the time when it was first seen.${omission}</p>${gaps}
+  const difference =
+    programChangeCount === undefined
+      ? ''
+      : ` The verdict counts ${formatNumber(programChangeCount)} of them: those during the faults, without locks and the kit's registrations.`;
+  return `${heading}<p>Your programs made ${total} in the whole run.${difference} Each change is shown at the time when it was first seen.${omission}</p>${gaps}
 <div class="tools"><label>Filter by key <input id="key-filter" type="search" autocomplete="off" spellcheck="false"></label>
+<label hidden><input id="kit-keys" type="checkbox"> Also show the kit's tasks and events</label>
 <span id="key-count" aria-live="polite"></span></div>
 <div class="scroll log" tabindex="0"><table id="key-history" class="history"><thead><tr><th>Time<th>Revision<th>Key<th>Value</thead>
 <tbody>${rows.join('\n')}</tbody></table></div></section>`;
@@ -44,7 +50,10 @@ export function renderKeyHistory(evidence: ChaosEvidence): string {
 
 /** Keeps as many changes from each end as the size limit allows, and marks where the others were. */
 function renderChanges(history: KeyHistory, evidence: ChaosEvidence): { rows: Row[]; omittedCount: number } {
-  const all = withEarliestTimes(history.changes, evidence).map(renderChange);
+  const kitKeys = findKitKeys(history.changes);
+  const all = withEarliestTimes(history.changes, evidence)
+    .sort((a, b) => a.revision - b.revision || Number(kitKeys.has(a.key)) - Number(kitKeys.has(b.key)))
+    .map((change) => renderChange(change, kitKeys.has(change.key)));
   const middle = history.omittedCount > 0 ? keptChangesPerEnd : Math.floor(all.length / 2);
   const head = takeWithinLimit(all.slice(0, middle));
   const tail = takeWithinLimit(all.slice(middle).reverse()).reverse();
@@ -77,10 +86,10 @@ function withEarliestTimes(changes: readonly KeyChange[], { operations }: ChaosE
   });
 }
 
-function renderChange({ atNs, revision, key, value, hasLease }: KeyChange): Row {
+function renderChange({ atNs, revision, key, value, hasLease }: KeyChange, isKitKey: boolean): Row {
   const shown =
     value === undefined ? '<i>deleted</i>' : `${escapeHtml(value)}${hasLease ? ' <i>with a lease</i>' : ''}`;
-  return { atNs, attributes: '', cells: `<td>${revision}<td>${escapeHtml(key)}<td>${shown}` };
+  return { atNs, attributes: isKitKey ? ' data-kit' : '', cells: `<td>${revision}<td>${escapeHtml(key)}<td>${shown}` };
 }
 
 function renderEvent(atNs: number, type: 'fault' | 'event' | 'failure', text: string): Row {
