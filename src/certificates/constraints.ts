@@ -53,9 +53,15 @@ export function findConstraintProblem(
   return undefined;
 }
 
-/** Node's `keyUsage` is the extended key usage. A certificate without that extension allows everything. */
-export function allowsPurpose({ keyUsage }: X509Certificate, purpose: KeyPurpose): boolean {
-  return keyUsage === undefined || keyUsage.includes(purposeOids[purpose]);
+/**
+ * A certificate without the extended key usage allows everything. The extension is read from the DER bytes, because
+ * `keyUsage` holds it on Node, but holds the plain key usage on Deno.
+ */
+export function allowsPurpose(certificate: X509Certificate, purpose: KeyPurpose): boolean {
+  const usages = findExtension(certificate, extensionOids.extendedKeyUsage);
+  if (usages === undefined) return true;
+  const wanted = Buffer.from(encodeObjectId(purposeOids[purpose]));
+  return parseElements(parseElements(usages)[0]?.content ?? usages).some(({ bytes }) => wanted.equals(bytes));
 }
 
 function findPurposeProblem(certificate: X509Certificate, needed: readonly KeyPurpose[]): string | undefined {

@@ -14,6 +14,7 @@ import {
 } from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
+import { unexpectedCallbackError } from './callbacks.js';
 import { KvorumClient } from './client.js';
 import { ClientEngine } from './engine/engine.js';
 import type { ClientEnv, ClientNetwork } from './engine/env.js';
@@ -21,6 +22,7 @@ import { defaultCallTimeoutMs, resolveLimits } from './engine/limits.js';
 import { withEnvironment } from './environment.js';
 import { IdleExitEngine } from './idle-exit.js';
 import type { EngineCallback, EngineGet } from './engine/requests.js';
+import { ensureMaskingWorks } from './links/masking-fallback.js';
 import { platform } from './links/platform.js';
 import { CredentialSource, readCredentials, type TlsCredentials } from './links/tls-credentials.js';
 import { checkTokenOption } from './links/token-source.js';
@@ -56,6 +58,9 @@ const leaderProbeRequest: EngineGet = {
  * ```
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
+  // eslint-disable-next-line prefer-rest-params -- A rest parameter would become a part of the public type.
+  if (typeof arguments[1] === 'function') throw unexpectedCallbackError('connect');
+  ensureMaskingWorks();
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);

@@ -17,6 +17,12 @@ export class ConflictError extends KvorumError {
     this.current = current;
   }
 
+  /** @internal Makes `instanceof` accept the errors of a client from another copy of the package. */
+  static override [Symbol.hasInstance](value: unknown): value is ConflictError {
+    if (Object.prototype.isPrototypeOf.call(this.prototype, value as object)) return true;
+    return this === ConflictError && KvorumError.is(value, 'CONFLICT') && value.name === 'ConflictError';
+  }
+
   override toJSON(): Record<string, unknown> {
     return { ...super.toJSON(), current: this.current };
   }

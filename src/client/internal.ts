@@ -17,6 +17,7 @@ export {
   checkTtl,
 } from './arguments.js';
 export { formatKey } from './call-errors.js';
+export { rejectCallbacks } from './callbacks.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './collections/value-format.js';
@@ -45,6 +46,7 @@ export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
 export { findConflicting, modesConflict, permitCount, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
+export { sharedWeakMap } from './shared-state.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
 export { parseRangeStep, toTransactionOperation, type StepKind } from './transactions/operations.js';

@@ -5,6 +5,7 @@
 import { KvorumError } from '../base/errors.js';
 import type { RangeResponse } from '../wire/clients/responses.js';
 import { isAborted, abortReason } from './abort-signals.js';
+import { rejectCallbacks } from './callbacks.js';
 import { Entry } from './entry.js';
 import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
@@ -92,3 +93,5 @@ export class PagedRange implements EntryRange {
     defineInspectFields(this.prototype, 'EntryRange', ({ revision }) => ({ revision }));
   }
 }
+
+rejectCallbacks(PagedRange.prototype);

@@ -13,6 +13,7 @@ import type { AccessPage } from '../../wire/clients/responses.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
 import { withCallContext } from '../call-errors.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { ClientClock } from '../clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
@@ -322,6 +323,8 @@ export class AccessClient implements Access {
     return hashPassword(given.checkPassword(password), this.#clock.randomBytes(saltBytes));
   }
 }
+
+rejectCallbacks(AccessClient.prototype);
 
 function toPublicRole({ name, grants, verbs }: Role): AccessRole {
   return { name, grants: grants.map(given.toPublicGrant), verbs };

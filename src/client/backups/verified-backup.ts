@@ -4,6 +4,7 @@
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
+import { rejectCallbacks } from '../callbacks.js';
 import { defineInspectFields } from '../printable.js';
 import { doneResult } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
@@ -78,3 +79,5 @@ export class VerifiedBackup implements Backup {
     defineInspectFields(this.prototype, 'Backup', ({ header }) => ({ header }));
   }
 }
+
+rejectCallbacks(VerifiedBackup.prototype, ['close']);

@@ -5,6 +5,7 @@
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import * as check from '../arguments.js';
+import { rejectCallbacks } from '../callbacks.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
@@ -167,18 +168,19 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 
   in(scope: TransactionScope): CollectionScope<Value, Input> {
+    // Extra arguments are passed on, so that the scope reports them.
     return {
-      get: async (id) => this.#decodeEagerly(await scope.get(this.#idToKey(id))),
-      range: async (selection: RangeStep['range'] = {}) => {
+      get: async (id, ...extra) => this.#decodeEagerly(await scope.get(this.#idToKey(id), ...extra)),
+      range: async (selection: RangeStep['range'] = {}, ...extra: []) => {
         const { start, end, ...rest } = parseRangeStep(selection, 'the range');
         const keys = { ...rest, ...this.#idsToSpan({ start, end }) };
-        const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }), rest.limit);
+        const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }, ...extra), rest.limit);
         return entries.map(this.#entryConverter(rest.keysOnly));
       },
-      put: (id, value, options) => {
+      put: (id, value, options, ...extra) => {
         const key = this.#idToKey(id);
         rejectLockKey(key, options?.lease);
-        scope.put(key, this.#format.encode('put', key, value), options);
+        scope.put(key, this.#format.encode('put', key, value), options, ...extra);
       },
       delete: (id, ...rest) => scope.delete(this.#idToKey(id), ...rest),
     };
@@ -241,6 +243,8 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     return { ranges, key: undefined, prefix: undefined, start: undefined, end: undefined };
   }
 }
+
+rejectCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'entryOf']);
 
 const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
 

@@ -2,6 +2,7 @@
 // decoded values.
 
 import type { Revision } from '../../kv/commands.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { Entry } from '../entry.js';
 import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
@@ -45,6 +46,8 @@ export class TypedRange<Value> implements CollectionRange<Value> {
     defineInspectFields(this.prototype, 'CollectionRange', ({ revision }) => ({ revision }));
   }
 }
+
+rejectCallbacks(TypedRange.prototype);
 
 /**
  * Yields each batch with typed events, omitting those of lock keys. Closing it closes the underlying
@@ -118,6 +121,8 @@ class TypedBatches<
   }
 }
 
+rejectCallbacks(TypedBatches.prototype);
+
 export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implements CollectionWatch<Value> {
   readonly #watch: Watch;
 
@@ -150,6 +155,8 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
     defineInspectFields(this.prototype, 'CollectionWatch', ({ status, position }) => ({ status, position }));
   }
 }
+
+rejectCallbacks(TypedWatch.prototype, ['close']);
 
 export class TypedView<Value> implements CollectionView<Value> {
   readonly #view: LiveView;
@@ -221,3 +228,5 @@ export class TypedView<Value> implements CollectionView<Value> {
     }));
   }
 }
+
+rejectCallbacks(TypedView.prototype, ['get', 'has', 'changes', 'close']);

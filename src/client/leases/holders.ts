@@ -4,6 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { LeaseId } from '../../kv/commands.js';
 import type { LeaseState } from '../options.js';
+import { sharedWeakMap } from '../shared-state.js';
 
 export interface HeldLock {
   readonly name: string;
@@ -20,7 +21,7 @@ export function enclosingLocks(): readonly HeldLock[] {
   return heldLocksStorage.getStore()?.filter((lock) => locksInUse.has(lock)) ?? [];
 }
 
-const pendingCleanupByLease = new WeakMap<LeaseState, Promise<unknown>>();
+const pendingCleanupByLease = sharedWeakMap<LeaseState, Promise<unknown>>('pendingCleanupByLease');
 
 /** Makes a closing client wait for `done` before it revokes the lease, as it does for a lock's function. */
 export function deferRevokeUntil(lease: LeaseState, done: Promise<unknown>): void {

@@ -8,6 +8,7 @@ import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../k
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, cancelOnAbort, stopListening } from '../abort-signals.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
@@ -353,3 +354,5 @@ class RenewedRegistration implements Registration {
     defineInspectFields(this.prototype, 'Registration', ({ lease }) => ({ lease }));
   }
 }
+
+rejectCallbacks(RenewedRegistration.prototype);

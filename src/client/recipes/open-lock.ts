@@ -4,6 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { cancelOnAbort, stopListening } from '../abort-signals.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
@@ -157,6 +158,8 @@ export class OpenLock implements Lock {
     }));
   }
 }
+
+rejectCallbacks(OpenLock.prototype);
 
 function releasePendingError(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
   return new KvorumError(code, `${message}; the release continues in the background`, {

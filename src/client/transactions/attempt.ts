@@ -15,6 +15,7 @@ import type {
 import type { GetResponse, RangeResponse, TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { formatKey } from '../call-errors.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
@@ -427,6 +428,8 @@ export class TransactionAttempt implements TransactionScope {
     if (this.state === 'finished') throw scopeClosedError();
   }
 }
+
+rejectCallbacks(TransactionAttempt.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect'], ['get', 'range']);
 
 const nextTickByEngine = new WeakMap<ClientEngine, Promise<void>>();
 

@@ -37,7 +37,8 @@ export interface ScopeControl {
   detach(): DetachedCommit;
 }
 
-export const scopeControl = Symbol('kvorum.scopeControl');
+/** A registered symbol, so that the kit works with a client from another copy of the package. */
+export const scopeControl = Symbol.for('kvorum.scopeControl');
 
 /** Throws INVALID_ARGUMENT unless `scope` is the argument of a `transact` function. */
 export function requireScopeControl(scope: TransactionScope): ScopeControl {

@@ -4,6 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
+import { rejectCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
@@ -167,6 +168,8 @@ export class OpenWatch implements Watch {
     defineInspectFields(this.prototype, 'Watch', ({ status, position }) => ({ status, position }));
   }
 }
+
+rejectCallbacks(OpenWatch.prototype, ['close']);
 
 function abortedError(cause: unknown): KvorumError {
   return new KvorumError('ABORTED', 'the watch was aborted', { cause });

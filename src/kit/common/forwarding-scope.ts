@@ -10,7 +10,13 @@ import type {
   RangeStep,
   TransactionScope,
 } from '../../client/index.js';
-import { requireScopeControl, scopeControl, type BytesLike, type ScopeControl } from '../../client/internal.js';
+import {
+  requireScopeControl,
+  scopeControl,
+  type BytesLike,
+  type ScopeControl,
+  rejectCallbacks,
+} from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
   readonly #target: () => TransactionScope;
@@ -51,3 +57,5 @@ export class ForwardingScope implements TransactionScope {
     this.#target().expect(compare);
   }
 }
+
+rejectCallbacks(ForwardingScope.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect']);

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { toHex } from '../../base/bytes.js';
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { invalidArgumentError } from '../../client/internal.js';
+import { invalidArgumentError, sharedWeakMap } from '../../client/internal.js';
 
 interface IdSource {
   readonly parentId: string;
@@ -14,7 +14,7 @@ interface IdSource {
   pendingPersist?: Promise<void> | undefined;
 }
 
-const idSourceByScope = new WeakMap<TransactionScope, IdSource>();
+const idSourceByScope = sharedWeakMap<TransactionScope, IdSource>('idSourceByScope');
 
 /**
  * Makes later ids in `tx` derive from `parentId`, and restarts their counter. Call it before each handler.

@@ -6,6 +6,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Step, TransactionScope } from '../../client/index.js';
+import { sharedWeakMap } from '../../client/internal.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
@@ -45,7 +46,7 @@ interface RecipientState {
 }
 
 /** The last send of each transaction. The next one must read what it has written. */
-const lastSendInScope = new WeakMap<TransactionScope, Promise<unknown>>();
+const lastSendInScope = sharedWeakMap<TransactionScope, Promise<unknown>>('lastSendInScope');
 
 /** Validates the arguments of `send`. */
 export function prepareMessage(taskId: string, name: string, data: unknown, options: SendOptions = {}): Message {

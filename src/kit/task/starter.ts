@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, PutStampedStep, PutStep, TransactionScope } from '../../client/index.js';
+import { sharedWeakMap } from '../../client/internal.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint, newId, waitForStableIds } from '../common/ids.js';
@@ -25,10 +26,12 @@ export interface NewTask {
 }
 
 /** For each transaction, the tasks that it starts. The calls read concurrently, but write in call order. */
-const startsInScope = new WeakMap<TransactionScope, { readonly keys: Set<string>; lastStart: Promise<unknown> }>();
+const startsInScope = sharedWeakMap<TransactionScope, { readonly keys: Set<string>; lastStart: Promise<unknown> }>(
+  'startsInScope',
+);
 
 /** The starter of each object that `task` has returned, for `ctx.children`. */
-export const startersByTask = new WeakMap<object, TaskStarter>();
+export const startersByTask = sharedWeakMap<object, TaskStarter>('startersByTask');
 
 export class TaskStarter {
   readonly #queue: QueueContext;

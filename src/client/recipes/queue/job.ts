@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
+import { rejectCallbacks } from '../../callbacks.js';
 import type { Entry } from '../../entry.js';
 import type { Kvorum } from '../../api.js';
 import type { LeaseState, WriteOptions } from '../../options.js';
@@ -85,3 +86,5 @@ export class OpenJob implements Job {
     this.#onEnd(this);
   }
 }
+
+rejectCallbacks(OpenJob.prototype);

@@ -5,6 +5,7 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
+import { rejectCallbacks } from '../../callbacks.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
 import type { WaitScope } from '../../wait-scope.js';
 import { commitWithoutResults } from '../retry-txn.js';
@@ -68,3 +69,5 @@ export class OpenQueue implements Queue {
     return new KvorumError('CLOSED', `queue ${this.name} was disposed; call kv.queue again to take further jobs`);
   }
 }
+
+rejectCallbacks(OpenQueue.prototype);
