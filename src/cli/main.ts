@@ -13,6 +13,7 @@ import {
 import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
 import { escapeLines } from '../base/escapes.js';
+import { suggestForExcessArgument } from './terminal/excess-arguments.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { configureHelpLayout, addCommandHelp } from './terminal/help.js';
 import { exitOnBrokenPipe } from './terminal/output.js';
@@ -110,6 +111,11 @@ function configureCommand(command: Command): void {
   const takesArguments = command.registeredArguments.length > 0;
   const hint = takesArguments ? '; put -- before arguments that start with a hyphen' : '';
   command.showHelpAfterError(`(--help lists the options${hint})`).exitOverride((error) => {
+    const suggestion = error.code === 'commander.excessArguments' ? suggestForExcessArgument(command) : undefined;
+    if (suggestion !== undefined) {
+      command.configureOutput().writeErr?.(`Did you mean: ${suggestion}\n`);
+      error.message += ` Did you mean: ${suggestion}`;
+    }
     // `put key -h` and `lock job ls -h` must not report success to a script.
     const hasArguments = takesArguments && command.args.some((word) => !word.startsWith('-'));
     if (error.code !== 'commander.helpDisplayed' || !hasArguments) throw error;

@@ -79,7 +79,9 @@ export function App(): VNode {
                 <path d={icon} />
               </svg>
               {title}
-              <kbd aria-hidden="true">{at + 1}</kbd>
+              <span class="shortcut" aria-hidden="true">
+                press <kbd>{at + 1}</kbd>
+              </span>
             </a>
           ))}
         </nav>

@@ -47,6 +47,25 @@ test.each(Object.values(examplesByCommand).flat())('the example "%s" is a valid 
   expect(isRun).toBe(true);
 });
 
+test.each([
+  ['range users/', 'kvorum range --prefix users/'],
+  ['count --json users/', 'kvorum count --prefix users/'],
+  ['range a b', 'kvorum range --start a --end b'],
+  ['range $(x)', 'kvorum range --prefix <prefix>'],
+  ['ttl cart 10m', 'kvorum ttl --set 10m cart'],
+  ['put cart full 10m', 'kvorum put --ttl 10m cart <value>'],
+])('"%s" suggests "%s"', async (line, suggestion) => {
+  const argv = line.split(' ');
+  const parser = await createProgram(argv, true);
+  await expect(parser.parseAsync(argv, { from: 'user' })).rejects.toThrow(`Did you mean: ${suggestion}`);
+});
+
+test('the main help ends with three examples and the variable for endpoints', async () => {
+  let help = '';
+  (await createProgram()).configureOutput({ writeOut: (text) => (help += text) }).outputHelp();
+  expect(help).toMatch(/\nExamples:(\n {2}kvorum .*){3}\n[^]*KVORUM_ENDPOINTS/);
+});
+
 function check(line: string): void {
   checkRangeOptions(line.split(' '));
   checkOptionPositions(program, line.split(' '));

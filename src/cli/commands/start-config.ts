@@ -64,7 +64,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
   const name = flags.node ?? known?.name;
   if (name === undefined || dataDirectory === undefined) {
     throw new UsageError(
-      'cannot determine which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member',
+      'cannot determine which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member; to try a local cluster, run kvorum dev',
     );
   }
   const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');

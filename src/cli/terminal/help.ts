@@ -125,9 +125,19 @@ export function configureHelpLayout(program: Command): void {
   });
 }
 
+const mainHelpText = `
+Examples:
+  kvorum dev
+  kvorum put users/42 Ada
+  kvorum range --prefix users/
+
+Commands connect to the nodes of kvorum dev. For another cluster, set
+KVORUM_ENDPOINTS to host:port of its nodes, separated by commas.`;
+
 /** Adds the group, summary and examples of each top-level command. */
 export function addCommandHelp(program: Command): void {
   program.commandsGroup('Other:').helpCommand('help [command]', 'show the options and examples of a command');
+  program.addHelpText('after', mainHelpText);
   for (const command of program.commands) {
     const name = command.name();
     command.helpGroup('Other:');
