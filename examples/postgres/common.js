@@ -1,4 +1,4 @@
-// The connections of both examples.
+// The connections of the examples.
 
 import { connect } from 'kvorum';
 import pg from 'pg';

@@ -1,4 +1,8 @@
--- The tables of both examples.
+-- The tables of the examples.
+
+CREATE TABLE users_copy (id text PRIMARY KEY, value text NOT NULL);
+-- The revision that a copy has reached. It is NULL before the first load.
+CREATE TABLE positions (prefix text PRIMARY KEY, revision bigint);
 
 CREATE TABLE outbox (
   -- Random, so that no id is used again after the database is restored or the sequence is reset.

@@ -2,7 +2,9 @@
 
 import { blocksOf, readPage } from './doc-examples.js';
 
-export const [keysAndLocks = '', fastify = '', nest = ''] = readPage('guides/recipes.md')
-  .split(/^## (?:Fastify|NestJS)$/m)
+export const [keysAndLocks = '', fastify = '', nest = '', express = '', nextRoute = '', serverless = ''] = readPage(
+  'guides/recipes.md',
+)
+  .split(/^## (?:Fastify|NestJS|Express|Next\.js|A serverless function)$/m)
   .map((part) => blocksOf(part, 'ts').join('\n'));
 export const decorators = { experimentalDecorators: true };

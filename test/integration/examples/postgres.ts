@@ -32,6 +32,25 @@ export function postgresSuite(rig: Rig, path: string): void {
     await server?.stop();
   });
 
+  test('the copy follows puts and deletes, although it is killed and its position is compacted', async () => {
+    const command = ['postgres/copy.js'];
+    const rows = async () => (await column("SELECT id || '=' || value FROM users_copy ORDER BY id")).join();
+    const untilRows = (expected: string) => until(async () => (await rows()) === expected, `the rows ${expected}`);
+    await rig.kv.batch(['1', '2'].map((id) => ({ put: `users/${id}`, value: 'a' })));
+    await rig.crash(command, environment, { to: 'server', marker: 'COMMIT', request: 'lost' });
+    expect(await rows()).toBe('');
+    rig.start(command, environment);
+    rig.start(command, environment);
+    await untilRows('1=a,2=a');
+    await rig.kv.batch([{ delete: 'users/1' }, { put: 'users/2', value: 'b' }]);
+    await untilRows('2=b');
+    await rig.killAll();
+    await rig.kv.delete('users/2');
+    await rig.kv.compact((await rig.kv.put('users/3', 'c')).revision);
+    rig.start(command, environment);
+    await untilRows('3=c');
+  });
+
   test('every committed outbox row is published once, although the relay is killed and a row commits late', async () => {
     const command = ['postgres/outbox.js'];
     const signup = (n: number) => ({ email: `user-${n}@example.com` });
