@@ -66,6 +66,8 @@ type ProcessEvent =
       /** An essential write failed because the disk was full or over its quota. */
       readonly isOutOfSpace: boolean;
     }
+  /** After two unclean exits in a row, the node verifies all tables of its store before it serves. */
+  | { readonly kind: 'storeVerificationStarted'; readonly store: string }
   /** Shutdown is waiting for disk I/O. The data directory stays locked until it completes. */
   | { readonly kind: 'diskUnanswered' }
   | { readonly kind: 'folderNotClosed'; readonly error: string }

@@ -599,7 +599,11 @@ async function openDataDir(
   try {
     const lock = await lockDataDirectory(dataDirectory, descriptors).finally(endCall);
     const disk = new NodeDisk(dataDirectory, undefined, descriptors);
-    const stores = new LevelStoreManager(dataDirectory, { descriptors, filesMax: plan.storeFilesMax });
+    const stores = new LevelStoreManager(dataDirectory, {
+      descriptors,
+      filesMax: plan.storeFilesMax,
+      onFullVerification: (store) => report({ kind: 'storeVerificationStarted', store }),
+    });
     return { lock, disk, stores };
   } catch (error) {
     descriptors.close();

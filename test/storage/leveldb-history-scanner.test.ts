@@ -124,7 +124,7 @@ test('a scan is complete if the first key of a table spells an escape', async ()
   expect(await checkScan()).toBe(0);
 });
 
-test('a table that is gone or has a malformed block is left to an iterator', async () => {
+test('a table that is gone is left to an iterator, and one with a malformed block is corrupt', async () => {
   await write(revisions(1, 100), 'value');
   await restart();
   const history = join(directory, 'history');
@@ -135,7 +135,7 @@ test('a table that is gone or has a malformed block is left to an iterator', asy
   expect(await checkScan()).toBe(0);
   writeFileSync(path, Buffer.from(bytes).fill(0xff, 0, 3));
   vi.advanceTimersByTime(1_000);
-  expect(await checkScan()).toBe(0);
+  await expect(checkScan()).rejects.toMatchObject({ code: 'CORRUPT', details: { path: directory } });
   writeFileSync(path, bytes);
   vi.advanceTimersByTime(1_000);
   expect(await checkScan()).toBe(1);
@@ -171,10 +171,16 @@ test('a corrupt key outside the scanned range is not skipped', async () => {
   // Only the first key of a block is stored whole.
   const keyAt = bytes.indexOf(versionKey(0x101, 0).slice(0, 9), 40_000, 'latin1');
   bytes[keyAt + 8] ^= 0x10;
-  // LevelDB goes on reading the original, so the iterator that takes over returns every record.
   rmSync(path);
   writeFileSync(path, bytes);
-  expect(await checkScan()).toBeLessThan(1);
+  await expect(checkScan()).rejects.toMatchObject({ code: 'CORRUPT' });
+});
+
+test('an intact table that the scanner cannot parse is left to an iterator', async () => {
+  await write(revisions(1, 100), 'value');
+  await restart();
+  vi.spyOn(HistoryTable.prototype, 'read').mockRejectedValueOnce(new Error('a block is compressed'));
+  expect(await checkScan()).toBe(0);
 });
 
 test('a page among deleted records does not keep them in memory', async () => {

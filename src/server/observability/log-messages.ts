@@ -60,6 +60,11 @@ const logMessages = {
     text: ({ message }) => `stopping after a fatal error: ${message}`,
     fields: ({ code, isOutOfSpace, stack }) => ({ code, isOutOfSpace, stack }),
   },
+  storeVerificationStarted: {
+    level: 'warn',
+    text: ({ store }) =>
+      `the last two runs did not stop cleanly, so the node verifies all tables of the store ${store} before it serves`,
+  },
   diskUnanswered: {
     level: 'warn',
     text: () => 'shutdown is waiting for disk I/O; the data directory stays locked until it completes',

@@ -11,6 +11,7 @@ import { checksumError } from '../../kv/records/schema.js';
 import type { Raft } from '../../raft/raft.js';
 import type { LogEntry } from '../../raft/types.js';
 import { scrubStore } from '../../storage/leveldb/scrub.js';
+import { recordStoreInUse } from '../../storage/leveldb/unclean-exits.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { StorageCalls } from '../resources/storage-calls.js';
 
@@ -49,7 +50,12 @@ export async function verifyData(target: ScrubTarget, throttle: Throttle): Promi
   const problem = await scrubStore(path, { findRecordProblem, throttle: throttleBetweenReads }).finally(() =>
     endRead(),
   );
-  if (problem === undefined) return await verifyLog(target, throttle);
+  if (problem === undefined) {
+    // The throttle rejects if the node is stopping, in which case its store may be closed already.
+    await throttle(0, 0);
+    await recordStoreInUse(path, 0);
+    return await verifyLog(target, throttle);
+  }
   return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },
   });

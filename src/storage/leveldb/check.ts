@@ -7,7 +7,7 @@
 
 import { existsSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 import { DescriptorReserve } from '../disk/descriptors.js';
 import { listDroppedLogs } from './kept-logs.js';
 import { batchHeaderBytes, readRecords } from './log-records.js';
@@ -101,14 +101,23 @@ export async function checkTable(
   const base = String(table).padStart(6, '0');
   const name = existsSync(join(directory, `${base}.sst`)) ? `${base}.sst` : `${base}.ldb`;
   try {
-    const { size } = await stat(join(directory, name));
-    if (size !== bytes) return `its file ${name} has ${size} bytes, but should have ${bytes}`;
-    const problem = await checkBlocks(join(directory, name), bytes, options);
-    return problem === undefined ? undefined : `its file ${name} is damaged: ${problem}`;
+    return await findTableCorruption(join(directory, name), bytes, options);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return `its file ${name} is missing`;
     throw error;
   }
+}
+
+/** Like `checkTable`, but rejects if the file is missing. */
+export async function findTableCorruption(
+  path: string,
+  bytes: number,
+  options?: TableCheckOptions,
+): Promise<string | undefined> {
+  const { size } = await stat(path);
+  if (size !== bytes) return `its file ${basename(path)} has ${size} bytes, but should have ${bytes}`;
+  const problem = await checkBlocks(path, bytes, options);
+  return problem === undefined ? undefined : `its file ${basename(path)} is damaged: ${problem}`;
 }
 
 /** Describes a corrupt or missing batch in LevelDB's logs, other than a torn last one. */

@@ -4,12 +4,13 @@
 //
 // A page has exactly the records that an iterator would return. Tables are immutable, so a listing of them is a past
 // state of the database. Every write that it lacks has either appended a key above all listed ones, or changed a key
-// that the scanner remembers and looks up in LevelDB. In every other case, and after any error, the scanner returns
-// nothing. The caller then uses an iterator, which alone reports corruption.
+// that the scanner remembers and looks up in LevelDB. In every other case the scanner returns nothing, and the caller
+// uses an iterator. The exception is a corrupt table, on which an iterator could abort the process.
 
 import { join } from 'node:path';
 import { copyToPooled, lowerBound, type ByteString } from '../../base/bytes.js';
 import type { StoreRange, StoreRecord } from '../../kv/store.js';
+import { findTableCorruption } from './check.js';
 import { hasReplayedLogs, type Database } from './database.js';
 import { historyKeyBytes, HistoryTable } from './history-table.js';
 import { totalBytes } from './range-reader.js';
@@ -33,6 +34,11 @@ interface Listing {
 
 const emptyValue = new Uint8Array(0);
 const emptyListing: Listing = { tables: [], lastKey: '' };
+
+/** It has the code of the binding's own errors for corruption, so the store reports it as `CORRUPT`. */
+class CorruptTableError extends Error {
+  readonly code = 'LEVEL_CORRUPTION';
+}
 
 export class HistoryScanner {
   private readonly database: Database;
@@ -71,7 +77,7 @@ export class HistoryScanner {
 
   /**
    * Returns the first records of an ascending range, at least one, or `undefined` if an iterator must read them. No key
-   * may be deleted or overwritten until the promise settles.
+   * may be deleted or overwritten until the promise settles. Rejects if a table is corrupt.
    */
   async readPage(range: StoreRange): Promise<StoreRecord[] | undefined> {
     if (range.reverse || this.database.status !== 'open' || hasReplayedLogs(this.database)) return undefined;
@@ -84,7 +90,8 @@ export class HistoryScanner {
       if (records.length === 0) return undefined;
       this.lastRecordBytes = totalBytes(records) / records.length;
       return copyIfSparse(records.slice(0, range.limit));
-    } catch {
+    } catch (error) {
+      if (error instanceof CorruptTableError) throw error;
       // Usually a compaction has deleted a table.
       this.listing = emptyListing;
       return undefined;
@@ -120,24 +127,40 @@ export class HistoryScanner {
     const endAfter = (key: ByteString | undefined): void => {
       if (key !== undefined && key < end) end = `${key}\x00`;
     };
-    const tables: HistoryTable[] = [];
+    const tables: [ListedTable, HistoryTable][] = [];
     for (const listed of listing.tables) {
       if (listed.firstKey >= end) break;
       if (listed.lastKey < start) continue;
       if (tables.length === indexedTablesMax) return [];
-      const table = await this.indexTable(listed);
-      tables.push(table);
+      const table = await this.verifyOnFailure(listed, this.indexTable(listed));
+      tables.push([listed, table]);
       endAfter(listed.lastKey);
       endAfter(table.keyAfterBytes(start, readBytes));
     }
     let entries: TableEntry[] = [];
-    for (const table of tables) {
-      const found = await table.read(start, end, limit);
+    for (const [listed, table] of tables) {
+      const found = await this.verifyOnFailure(listed, table.read(start, end, limit));
       endAfter(found[limit - 1]?.key);
       entries = mergeNewest(entries, found);
     }
     const changes = await this.lookUp(changedKeys.slice(lowerBound(changedKeys, start), lowerBound(changedKeys, end)));
     return mergeNewest(entries, changes).filter(({ key, isDeletion }) => !isDeletion && key < end);
+  }
+
+  /** A table that cannot be parsed is corrupt only if its checksums fail too. It may just be compressed, for example. */
+  private async verifyOnFailure<T>(listed: ListedTable, reading: Promise<T>): Promise<T> {
+    try {
+      return await reading;
+    } catch (error) {
+      // A missing file or descriptor says nothing about the content.
+      if ((error as NodeJS.ErrnoException).syscall !== undefined) throw error;
+      const problem = await findTableCorruption(this.pathOf(listed), listed.bytes);
+      throw problem === undefined ? error : new CorruptTableError(`in history, ${problem}`, { cause: error });
+    }
+  }
+
+  private pathOf({ number }: ListedTable): string {
+    return join(this.database.location, `${String(number).padStart(6, '0')}.ldb`);
   }
 
   private async lookUp(keys: readonly ByteString[]): Promise<TableEntry[]> {
@@ -156,8 +179,7 @@ export class HistoryScanner {
   private async indexTable(listed: ListedTable): Promise<HistoryTable> {
     const { number } = listed;
     const { indexedTables } = this;
-    const path = join(this.database.location, `${String(number).padStart(6, '0')}.ldb`);
-    const table = indexedTables.get(number) ?? (await HistoryTable.index(path, listed));
+    const table = indexedTables.get(number) ?? (await HistoryTable.index(this.pathOf(listed), listed));
     indexedTables.delete(number);
     indexedTables.set(number, table);
     const [oldest = number] = indexedTables.keys();

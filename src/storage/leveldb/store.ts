@@ -74,6 +74,8 @@ export interface LevelStoreOptions {
   readonly descriptors?: DescriptorReserve;
   /** The number of tables to keep open. Default `openFilesMax`. */
   readonly filesMax?: number;
+  /** Verifies all history tables before the opening, and not only the newest. Default false. */
+  readonly verifiesAllTables?: boolean;
   /** Called after each step of the check that precedes the opening. */
   readonly onProgress?: (() => void) | undefined;
 }
@@ -122,7 +124,7 @@ export async function openLevelStore(directory: string, options: LevelStoreOptio
   try {
     const corruption =
       (await findStoreCorruption(directory, Infinity, descriptors, onProgress)) ??
-      (await findHistoryCorruption(directory, descriptors, onProgress));
+      (await findHistoryCorruption(directory, descriptors, options));
     if (corruption !== undefined) throw corruptStoreError(directory, corruption, undefined);
     const open = (): Promise<OpenedDatabases> => openDatabases(directory, filesMax, descriptors);
     databases = await descriptors.retryAsync(`open the store ${basename(directory)}`, open);
@@ -174,12 +176,13 @@ async function openDatabases(
 async function findHistoryCorruption(
   directory: string,
   descriptors: DescriptorReserve,
-  onProgress: LevelStoreOptions['onProgress'],
+  { onProgress, verifiesAllTables = false }: LevelStoreOptions,
 ): Promise<string | undefined> {
   const historyDirectory = join(directory, historySubdirectory);
   const hasMain = existsSync(join(directory, 'CURRENT'));
   if (hasMain && !existsSync(historyDirectory)) return `its directory ${historySubdirectory} is missing`;
-  const corruption = await findStoreCorruption(historyDirectory, historyCheckBytesMax, descriptors, onProgress);
+  const bytesMax = verifiesAllTables ? Infinity : historyCheckBytesMax;
+  const corruption = await findStoreCorruption(historyDirectory, bytesMax, descriptors, onProgress);
   return corruption === undefined ? undefined : `in ${historySubdirectory}, ${corruption}`;
 }
 

@@ -13,6 +13,12 @@ import { openLevelStore, openFilesMax, type LevelStore } from './store.js';
 import { DescriptorReserve } from '../disk/descriptors.js';
 import { syncDirectoryAt } from '../disk/node-disk.js';
 import { clearOpenAttempts } from './crash-marker.js';
+import {
+  readUncleanExits,
+  recordStoreClosed,
+  recordStoreInUse,
+  uncleanExitsBeforeVerification,
+} from './unclean-exits.js';
 
 interface TrackedStore {
   readonly name: string;
@@ -26,6 +32,8 @@ export interface LevelStoreManagerOptions {
   readonly descriptors?: DescriptorReserve;
   /** The number of tables that each store keeps open. Default `openFilesMax`. */
   readonly filesMax?: number;
+  /** Called before all tables of a store are verified because of repeated unclean exits. */
+  readonly onFullVerification?: (store: string) => void;
   /** Tests replace this to inject failures. */
   readonly syncDirectory?: typeof syncDirectoryAt;
 }
@@ -39,6 +47,7 @@ export class LevelStoreManager implements StoreManager {
   private readonly trackedStores = new Set<TrackedStore>();
   private readonly descriptors: DescriptorReserve;
   private readonly filesMax: number;
+  private readonly onFullVerification: LevelStoreManagerOptions['onFullVerification'];
   private readonly syncDirectory: typeof syncDirectoryAt;
 
   /** `dataDirectory` exists, and this process holds its lock (storage/data-dir/lock.ts). */
@@ -46,6 +55,7 @@ export class LevelStoreManager implements StoreManager {
     this.dataDirectory = dataDirectory;
     this.descriptors = options.descriptors ?? new DescriptorReserve();
     this.filesMax = options.filesMax ?? openFilesMax;
+    this.onFullVerification = options.onFullVerification;
     this.syncDirectory = options.syncDirectory ?? syncDirectoryAt;
   }
 
@@ -115,7 +125,9 @@ export class LevelStoreManager implements StoreManager {
   }
 
   private closeOnce(opened: TrackedStore, store: LevelStore): Promise<void> {
-    opened.closePromise ??= closeStore(store).finally(() => this.trackedStores.delete(opened));
+    opened.closePromise ??= closeStore(store)
+      .then(() => recordStoreClosed(join(this.dataDirectory, opened.name)))
+      .finally(() => this.trackedStores.delete(opened));
     return opened.closePromise;
   }
 
@@ -128,7 +140,11 @@ export class LevelStoreManager implements StoreManager {
     await Promise.allSettled(closing);
     const directory = join(this.dataDirectory, name);
     const isNew = !existsSync(directory);
+    const uncleanExits = await readUncleanExits(directory);
+    const verifiesAllTables = uncleanExits >= uncleanExitsBeforeVerification;
+    if (verifiesAllTables) this.onFullVerification?.(name);
     const store = await openLevelStore(directory, {
+      verifiesAllTables,
       descriptors: this.descriptors,
       filesMax: this.filesMax,
       onProgress,
@@ -139,6 +155,7 @@ export class LevelStoreManager implements StoreManager {
       await closeStore(store).catch(() => undefined);
       throw error;
     }
+    await recordStoreInUse(directory, verifiesAllTables ? 0 : uncleanExits);
     return store;
   }
 
