@@ -81,10 +81,22 @@ describe('a restore', () => {
     return bench;
   }
 
-  function restore(from: FakeStore, wallTimeMs: number, { currentOnly = false, plan = {} as RestorePlan } = {}) {
+  function restore(
+    from: FakeStore,
+    wallTimeMs: number,
+    { currentOnly = false, plan = {} as RestorePlan, saverMs = savedMs } = {},
+  ) {
     const { state, parts } = save(from, currentOnly);
     const bench = new Bench();
-    const writer = new RestoreWriter(bench.store, state, wallTimeMs, currentFormatSupport, undefined, undefined, plan);
+    const writer = new RestoreWriter(
+      bench.store,
+      { ...state, savedMs: saverMs },
+      wallTimeMs,
+      currentFormatSupport,
+      undefined,
+      undefined,
+      plan,
+    );
     for (const part of parts) writer.addPart(part);
     while (writer.settleLeases()) writeTo(bench.store, writer.takeBatch());
     bench.nowMs = writer.end().clusterTimeMs;
@@ -111,6 +123,16 @@ describe('a restore', () => {
       expect(timesLeft).toEqual(expected);
       expect(counts).toEqual({ keptKeys, expiredKeys: 2 - keptKeys, leasedKeys: 1 });
     }
+  });
+
+  test.each([
+    ["a leader's clock was ahead", -500_000, -460_000, { voucher: 60_000 }],
+    ["the saver's clock was behind", -500_000, 1_000, { voucher: 99_000, renewed: 29_000 }],
+    ["the saver's clock was ahead", 500_000, 40_000, { voucher: 60_000 }],
+    ['the restoring clock is behind both', -500_000, -600_000, { voucher: 100_000, renewed: 30_000 }],
+  ])('measures the age of the backup when %s', (_name, saverOffsetMs, restorerOffsetMs, expected) => {
+    const { timesLeft } = restore(source().store, savedMs + restorerOffsetMs, { saverMs: savedMs + saverOffsetMs });
+    expect(timesLeft).toEqual(expected);
   });
 
   test('to a past revision brings back a key that was deleted later, with its deadline', () => {

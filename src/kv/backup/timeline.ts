@@ -3,6 +3,19 @@
 // A timestamp gives the exact time of one revision. The revisions between it and the next timestamp followed within
 // a second, unless the table was thinned there. `RevisionTimeTable.revisionAt` counts them all as written at once, and so
 // errs late. This file counts a revision as written only once that is certain.
+//
+// For example, a backup ends at revision 20 and at 9,200 ms. It has two timestamps, each of which names the revision
+// before the one that it times: revision 10 at 5,000 ms, and revision 14 at 9,000 ms. The spans are then:
+//
+//   revisions   written at
+//   0 to 10     5,000 or earlier
+//   11          5,000
+//   12 to 14    5,000 to 5,999, because a later write would have its own timestamp
+//   15          9,000
+//   16 to 20    9,000 to 9,200
+//
+// A restore to 5,500 ms takes revision 11, and reports 12 to 14 as uncertain. A restore to 7,000 ms takes revision 14. If
+// a timestamp between the two could have been thinned out, 12 to 14 would reach to 9,000, and both would take 11.
 
 import type { Revision } from '../commands.js';
 import { revisionMarginMin } from '../revision-gaps.js';

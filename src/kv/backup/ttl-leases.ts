@@ -16,7 +16,26 @@ export interface SavedTtlLease {
   readonly remainingMs: number;
 }
 
+export interface BackupTimes {
+  /** The latest time that a leader has logged. */
+  readonly wallTimeMs: number;
+  /** When the backup was saved, by the clock of the machine that saved it. */
+  readonly savedMs?: number;
+}
+
 const leaseBytes = 15;
+
+/**
+ * The time that a restore at `nowMs` subtracts from each `remainingMs`. It counts from the last entry, which on an idle or
+ * stopped cluster is much older than the file.
+ *
+ * Logged time never goes back, so it stays in the future after a leader's clock was ahead. `savedMs` replaces it only if
+ * both other clocks show this, because a saver whose clock is behind would otherwise make the restore delete live keys.
+ */
+export function backupAgeMs({ wallTimeMs, savedMs = wallTimeMs }: BackupTimes, nowMs: number): number {
+  const isLoggedTimeAhead = savedMs < wallTimeMs && nowMs < wallTimeMs;
+  return Math.max(0, nowMs - (isLoggedTimeAhead ? savedMs : wallTimeMs));
+}
 
 /** The encodings of consecutive lists can be concatenated. */
 export function encodeTtlLeases(leases: readonly SavedTtlLease[]): string {

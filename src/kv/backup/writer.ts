@@ -49,7 +49,7 @@ import { restoredLeaseRecords } from './lease-records.js';
 import { restoreRevisionOffset } from './revision-offset.js';
 import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
-import { decodeTtlLeases, type SavedTtlLease } from './ttl-leases.js';
+import { backupAgeMs, decodeTtlLeases, type BackupTimes, type SavedTtlLease } from './ttl-leases.js';
 import type { LeasedKeyCounts, RestorePlan, SavedPart, SavedVersion } from './types.js';
 
 /**
@@ -95,6 +95,7 @@ export class RestoreWriter {
   private readonly compactedRevision: Revision;
   private readonly clusterTimeMs: number;
   private readonly wallTimeMs: number;
+  private readonly backupAgeMs: number;
   private readonly revisionOffset: number;
   private revision: Revision;
   private lastRevision: Revision = 0;
@@ -127,7 +128,7 @@ export class RestoreWriter {
    */
   constructor(
     store: Pick<OrderedStore, 'getSync'>,
-    savedState: SavedState,
+    savedState: SavedState & BackupTimes,
     wallTimeMs: number,
     software: FormatSupport,
     initialAccess?: readonly AccessChange[],
@@ -152,6 +153,7 @@ export class RestoreWriter {
     this.compactedRevision = savedState.compactedRevision + this.revisionOffset;
     this.clusterTimeMs = savedState.clusterTimeMs + clusterTimeJumpMs;
     this.wallTimeMs = Math.max(savedState.wallTimeMs, wallTimeMs);
+    this.backupAgeMs = backupAgeMs(savedState, wallTimeMs);
     const revision = plan.revision ?? savedState.revision;
     this.revision = revision + this.revisionOffset;
     this.supersededBytes = savedState.supersededBytes;
@@ -249,12 +251,8 @@ export class RestoreWriter {
     return { index, term, revision, formatLevel, clusterTimeMs };
   }
 
-  /**
-   * The saved time left dates from the backup's last entry, which on an idle or stopped cluster is much older than the
-   * file. This restore's `wallTimeMs` is never before that entry, so a clock that is behind adds no time.
-   */
   private timeLeftMs(id: LeaseId): number {
-    return (this.ttlLeases.get(id)?.remainingMs ?? 0) - (this.wallTimeMs - this.savedState.wallTimeMs);
+    return (this.ttlLeases.get(id)?.remainingMs ?? 0) - this.backupAgeMs;
   }
 
   private restoreLease(lease: SavedTtlLease, keys: readonly ByteString[]): void {

@@ -4,6 +4,17 @@
 // falls. It rises while the cluster is down. Logged wall time never goes back, so it stands still, and the offset falls,
 // after a clock that was ahead and under one that is behind. The fall does not show which of the two happened, so the
 // periods of both count unless the surrounding offsets decide.
+//
+// For example, a leader whose clock is 60 s ahead writes the second of these readings, and a correct one the others:
+//
+//   cluster time (s)     100     110     140     180
+//   wall time (s)      1,100   1,170   1,170   1,180
+//   offset (s)         1,000   1,060   1,030   1,000
+//
+// The offset falls from 1,060 to the 1,000 that it had before, so a clock may have been ahead. The uncertain period
+// begins after the true time of the second reading, 110 + 1,000 = 1,110 s, and ends a second after the last wrong time,
+// at 1,171 s. If the offset later returned to 1,060, the rise could also be a minute of downtime, and the fall a clock
+// that was behind. A second period would then begin after 1,170 s.
 
 import type { BackupHeader } from '../../backup/header.js';
 import { clusterTimeJumpMs } from '../../kv/backup/writer.js';
