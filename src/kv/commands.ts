@@ -435,13 +435,23 @@ export interface LoginCommand {
   readonly passwordHash: ByteString;
 }
 
+/**
+ * Moves the deadlines of all TTL leases earlier. Only the leader of a test cluster proposes it, for `skip`. It is in the
+ * log so that nodes that are down, or that replay their log, reach the same state.
+ */
+export interface AgeTtlLeasesCommand {
+  readonly kind: 'ageTtlLeases';
+  readonly byMs: number;
+}
+
 export type Command =
   | ClientCommand
   | LoginCommand
   | ExpireTablesCommand
   | UpgradeFormatCommand
   | CompactHistoryCommand
-  | ExpireLeasesCommand;
+  | ExpireLeasesCommand
+  | AgeTtlLeasesCommand;
 
 /** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;

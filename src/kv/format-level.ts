@@ -36,6 +36,8 @@ export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<
  * `distinctKeys`: a key counts once towards a transaction's limit, however often it is used.
  * `largeBulkDelete`: the bulk deletes of a command may remove `kvLimits.bulkDeleteKeysMax` keys.
  * `renewalRights`: renewing a lease needs write access to its keys.
+ * `ttlLeaseRights`: revoking a TTL lease needs write access to its keys, even for its owner.
+ * `ttlLeaseEviction`: at a limit on leases, a grant evicts empty TTL leases.
  */
 export type CommandLevels = Readonly<
   Record<
@@ -45,13 +47,15 @@ export type CommandLevels = Readonly<
     | 'deadlinePages'
     | 'distinctKeys'
     | 'largeBulkDelete'
-    | 'renewalRights',
+    | 'renewalRights'
+    | 'ttlLeaseRights'
+    | 'ttlLeaseEviction',
     number
   >
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 11 } as const;
+export const formatLevels = { min: 1, max: 12 } as const;
 
 /**
  * Software below this level assumes that the bootstrap members never change. Membership entries themselves
@@ -94,10 +98,13 @@ export const commandLevels: CommandLevels = {
   largeBulkDelete: 10,
   renewalRights: 10,
   ttlLease: 11,
+  ttlLeaseRights: 12,
+  ttlLeaseEviction: 12,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,
   expireLeases: 3,
+  ageTtlLeases: 12,
 };
 
 /** The kind of a transaction step or, for a `mutate` step, its mutation. */

@@ -301,9 +301,11 @@ export class StateMachine {
     return this.tables.leases.capacity.countOfKind(kind === 'ttl');
   }
 
-  /** The limit on leases, of the cluster or of a user, that is closest to being reached. */
+  /** The limit on leases, of the cluster or of a user, that is closest to being reached. Evictable leases do not count. */
   get leaseUsage(): LeaseUsage {
-    return this.tables.leases.capacity.highestUsage((user) => this.tables.access.leaseLimitOf(user));
+    const { leases, access } = this.tables;
+    const evicts = this.formatSupport.commandLevels.ttlLeaseEviction <= this.formatLevel;
+    return (evicts ? leases.capacityAfterEviction : leases.capacity).highestUsage((user) => access.leaseLimitOf(user));
   }
 
   /** Whether a renewal by the principal would be applied now. */

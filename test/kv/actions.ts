@@ -168,6 +168,7 @@ export const commandOf: fc.Arbitrary<Command> = fc.oneof(
       })),
   },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireLeases' as const }) },
+  { weight: 1, arbitrary: fc.constant({ kind: 'ageTtlLeases' as const, byMs: 20_000 }) },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireTables' as const }) },
   { weight: 1, arbitrary: revisionOf.map((revision) => ({ kind: 'compactHistory' as const, revision })) },
 );

@@ -24,6 +24,11 @@ interface ModelLease {
   readonly owner: string | undefined;
 }
 
+interface ModelUser {
+  readonly leasesMax: number;
+  readonly writablePrefix: string;
+}
+
 export interface ModelRange {
   readonly start: string;
   readonly end: string | undefined;
@@ -44,6 +49,8 @@ export class KvModel {
   readonly lastWrites = new Map<string, number>();
   /** By id. The records show which keys each lease has. */
   readonly leases = new Map<number, ModelLease>();
+  /** By principal. A test that turns access control on sets what the rules for leases need to know. */
+  readonly users = new Map<string | undefined, ModelUser>();
   /** Nothing before it can be read any more. */
   compactedRevision = 0;
   /** The changes through this revision may be removed. */
@@ -95,6 +102,13 @@ export class KvModel {
       const due = [...this.leases].filter(([, { deadlineMs }]) => deadlineMs <= this.clusterTimeMs);
       due.sort(([a, first], [b, second]) => first.deadlineMs - second.deadlineMs || a - b);
       return this.endLeases(due.map(([id]) => id));
+    }
+    if (command.kind === 'ageTtlLeases') {
+      for (const [id, lease] of this.leases) {
+        if (lease.holdsTtlKeys)
+          this.leases.set(id, { ...lease, deadlineMs: Math.max(0, lease.deadlineMs - command.byMs) });
+      }
+      return this.result('OK');
     }
     if (command.kind === 'login') throw new Error('the twin has no access table');
     const stamp = command.session;
@@ -181,6 +195,7 @@ export class KvModel {
       const { leaseId, ttlMs, holdsTtlKeys = false } = operation;
       if (this.leases.has(leaseId)) return this.result('CONFLICT');
       const owner = operation.shared === true ? '*' : principal;
+      if (!this.admitLease(owner, holdsTtlKeys)) return this.result('LEASE_LIMIT');
       this.leases.set(leaseId, { ttlMs, deadlineMs: this.clusterTimeMs + ttlMs, owner, holdsTtlKeys });
       return this.result('OK');
     }
@@ -188,7 +203,7 @@ export class KvModel {
       let count = 0;
       for (const id of operation.leaseIds) {
         const lease = this.leases.get(id);
-        if (lease === undefined || isDenied(lease, principal)) continue;
+        if (lease === undefined || isDenied(lease, principal) || !this.mayWriteKeys(id, principal)) continue;
         this.leases.set(id, { ...lease, deadlineMs: this.clusterTimeMs + lease.ttlMs });
         count++;
       }
@@ -198,6 +213,7 @@ export class KvModel {
       const lease = this.leases.get(operation.leaseId);
       if (lease === undefined) return this.result('LEASE_NOT_FOUND');
       if (isDenied(lease, principal)) return this.result('DENIED');
+      if (lease.holdsTtlKeys && !this.mayWriteKeys(operation.leaseId, principal)) return this.result('DENIED');
       return this.endLeases([operation.leaseId]);
     }
     const current = now.get(operation.key);
@@ -228,9 +244,40 @@ export class KvModel {
     return this.result('OK');
   }
 
+  /** Evicts empty TTL leases if that admits a new lease. The model has too few leases to use up the reserve. */
+  private admitLease(owner: string | undefined, holdsTtlKeys: boolean): boolean {
+    const grantedMs = (lease: ModelLease): number => lease.deadlineMs - lease.ttlMs;
+    let counted = [...this.leases]
+      .filter(([, lease]) => holdsTtlKeys || !lease.holdsTtlKeys)
+      .sort(([a, first], [b, second]) => grantedMs(first) - grantedMs(second) || a - b);
+    const evicted: number[] = [];
+    for (;;) {
+      const own = counted.filter(([, lease]) => lease.owner === owner);
+      const isAtUserLimit = own.length >= (this.users.get(owner)?.leasesMax ?? Infinity);
+      if (!isAtUserLimit && counted.length < kvLimits.leasesMax) break;
+      const victim = (isAtUserLimit ? own : counted).find(
+        ([id, lease]) => lease.holdsTtlKeys && this.keysOf(id).length === 0,
+      );
+      if (victim === undefined) return false;
+      evicted.push(victim[0]);
+      counted = counted.filter((other) => other !== victim);
+    }
+    for (const id of evicted) this.leases.delete(id);
+    return true;
+  }
+
+  private mayWriteKeys(id: number, principal: string | undefined): boolean {
+    return this.keysOf(id).every((key) => key.startsWith(this.users.get(principal)?.writablePrefix ?? ''));
+  }
+
+  keysOf(id: number): string[] {
+    return [...(this.history[this.revision]?.values() ?? [])]
+      .filter(({ leaseId }) => leaseId === id)
+      .map(({ key }) => key);
+  }
+
   private endLeases(ids: readonly number[]): CommandResult {
-    const now = [...(this.history[this.revision]?.values() ?? [])];
-    const keys = ids.flatMap((id) => now.filter(({ leaseId }) => leaseId === id).map(({ key }) => key));
+    const keys = ids.flatMap((id) => this.keysOf(id));
     for (const id of ids) this.leases.delete(id);
     return this.remove(keys);
   }

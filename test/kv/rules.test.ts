@@ -87,6 +87,8 @@ describe('operations', () => {
       'slidingLogin',
       'renewalRights',
       'ttlLease',
+      'ttlLeaseEviction',
+      'ttlLeaseRights',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

@@ -146,7 +146,13 @@ const rows: readonly Row[] = [
     'return true;',
   ],
   ['a user may take all sessions', 'share', 'kv/execute.ts', "access.userLimit(principal, 'sessions')", 'Infinity'],
-  ['a user may take all leases', 'share', 'kv/operations/leases/grant-lease.ts', 'if (isOverShare &&', 'if (false &&'],
+  [
+    'a user may take all leases',
+    'share',
+    'kv/operations/leases/grant-lease.ts',
+    'userAdmits(lease, userLimit)',
+    'userAdmits(lease, Infinity)',
+  ],
   [
     'a login ignores a new password',
     'raced',

@@ -116,7 +116,7 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: table,
-        find: 'lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);',
+        find: 'this.setDeadline(lease, Math.max(lease.deadlineMs, nowMs + lease.ttlMs));',
         replace: '',
       },
     ],

@@ -47,8 +47,8 @@ const rows: readonly Row[] = [
     'a cached right covers a new key',
     'renewal',
     'kv/tables/leases.ts',
-    'lease.keys.add(key); this.keyCheckCache.delete(lease);',
-    'lease.keys.add(key);',
+    'this.addKey(lease, key); this.keyCheckCache.delete(lease);',
+    'this.addKey(lease, key);',
   ],
   [
     'a remembered password outlives its user',

@@ -35,8 +35,8 @@ export class ExpiringKeys {
     await this.checkNoneIsEarly();
   }
 
-  /** Call it once the format level is raised. */
-  async verify(): Promise<void> {
+  /** Call it once the format level is raised. `hadTtlLeases` is true if the earlier build has TTL leases too. */
+  async verify(hadTtlLeases: boolean): Promise<void> {
     // This is the documented time after which every client has noticed the new level.
     await aWhile(levelRecheckMs + 10);
     await this.write();
@@ -51,7 +51,7 @@ export class ExpiringKeys {
       await this.oldClient.backup({ currentOnly: true }),
       temporaryDirectory(),
     );
-    assert.equal(leasedKeyCounts.keptKeys, 1 + this.httpEndpoints.length);
+    assert.equal(leasedKeyCounts.keptKeys, hadTtlLeases ? long.length : 1 + this.httpEndpoints.length);
   }
 
   private async add(ttlMs: number, put: (key: string) => Promise<unknown>): Promise<void> {

@@ -15,6 +15,7 @@ import { MixedCluster } from './cluster.js';
 import { ExpiringKeys } from './expiring-keys.js';
 import { Load } from './load.js';
 import { largeKey, probes } from './probes.js';
+import { checkTtlLeaseRules } from './ttl-lease-rules.js';
 
 export interface UpgradeResult {
   readonly fromLevel: number;
@@ -31,7 +32,8 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   const cluster = roundTripMs === 0 ? new MixedCluster(ports) : await MixedCluster.atDistance(ports, roundTripMs);
   const { endpoints, ids } = cluster;
   for (const id of ids) cluster.start(id, earlier);
-  const oldClient = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
+  const connectOld = await connectOf(earlier);
+  const oldClient = await connectOld({ endpoints, timeoutMs: waitTimeoutMs });
   onCleanup(() => oldClient.close());
   const kv = await connectTo(endpoints);
   const loads = [new Load(oldClient, 'old/'), new Load(kv, 'new/')];
@@ -57,6 +59,7 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
     for (const { name, request } of tooNew)
       await assert.rejects(request(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
     if (hasSmallBulkDeletes && id === 'n2') await checkBulkDelete(kv, endpoints[1] ?? '', false);
+    if (fromLevel === commandLevels.ttlLease && id === 'n2') await checkTtlLeaseRules(kv, connectOld, endpoints, false);
   }
 
   await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
@@ -64,7 +67,8 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   const toLevel = await untilCaughtUp(kv);
   assert.equal(toLevel, formatLevels.max);
   if (hasSmallBulkDeletes) await checkBulkDelete(kv, endpoints[1] ?? '', true);
-  await expiringKeys.verify();
+  await expiringKeys.verify(fromLevel >= commandLevels.ttlLease);
+  if (fromLevel >= commandLevels.ttlLease) await checkTtlLeaseRules(kv, connectOld, endpoints, true);
   for (const { request, code } of probes)
     await (code === undefined ? request(kv) : assert.rejects(request(kv), { code }));
   if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);

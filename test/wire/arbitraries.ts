@@ -693,6 +693,7 @@ export const clientCommand: fc.Arbitrary<Command> = fc.oneof(
 export const command: fc.Arbitrary<Command> = fc.oneof(
   { weight: 8, arbitrary: clientCommand },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireTables' as const }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('ageTtlLeases' as const), byMs: uint }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('compactHistory' as const), revision: uint }) },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireLeases' as const }) },
   {

@@ -13,6 +13,7 @@ import { bumpRevision } from './cluster/raise-revision.js';
 import { deleteKey } from './keys/delete.js';
 import { deleteRange } from './keys/delete-range.js';
 import { put } from './keys/put.js';
+import { ageTtlLeases } from './leases/age-ttl-leases.js';
 import { expireLeases } from './leases/expire-leases.js';
 import { grantLease } from './leases/grant-lease.js';
 import { renewLeases } from './leases/renew-leases.js';
@@ -41,7 +42,14 @@ const operations = {
   [K in OperationKind]: OperationRule<Extract<ClientOperation, { kind: K }>>;
 };
 
-const leaderCommands = { expireTables, raiseFormat: upgradeFormat, compactHistory, expireLeases, login } satisfies {
+const leaderCommands = {
+  expireTables,
+  raiseFormat: upgradeFormat,
+  compactHistory,
+  expireLeases,
+  ageTtlLeases,
+  login,
+} satisfies {
   [K in LeaderCommandKind]: LeaderCommandRule<Extract<LeaderCommand, { kind: K }>>;
 };
 

@@ -30,9 +30,20 @@ export function createAttachCheck(tables: Tables): Pick<LeaseTable, 'checkAttach
   };
 }
 
-export function mayRevoke(tables: Tables, lease: Lease, { principal, isRoot }: ApplyContext): boolean {
+/**
+ * The keys of a TTL lease are ordinary data, so even its owner needs write access to them. `checksTtlKeys` is true if the
+ * format level has this rule.
+ */
+export function mayRevoke(
+  tables: Tables,
+  lease: Lease,
+  { principal, isRoot }: ApplyContext,
+  checksTtlKeys: boolean,
+): boolean {
   if (!tables.access.state.isEnabled) return mayUseOwned(lease.owner, principal);
-  return isRoot || mayControlLease(tables, lease, principal);
+  if (isRoot) return true;
+  if (checksTtlKeys && lease.holdsTtlKeys && !mayWriteKeys(tables, lease, principal)) return false;
+  return mayControlLease(tables, lease, principal);
 }
 
 /**

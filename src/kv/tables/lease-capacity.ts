@@ -5,7 +5,7 @@
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { OwnerCounts } from './owner.js';
 
-interface CountedLease {
+export interface CountedLease {
   readonly owner: PrincipalName | undefined;
   readonly holdsTtlKeys: boolean;
 }
@@ -46,9 +46,9 @@ export class LeaseCapacity {
     if (holdsTtlKeys) this.ttl.bytes += bytes;
   }
 
-  clusterAdmits(lease: CountedLease): boolean {
+  clusterAdmits(lease: CountedLease, addedBytes = 0): boolean {
     const count = this.all.count - reserveFor(lease, this.ttl.count, kvLimits.reservedLeases);
-    return count < kvLimits.leasesMax && this.hasBytesFor(lease);
+    return count < kvLimits.leasesMax && this.hasBytesFor(lease, addedBytes);
   }
 
   userAdmits(lease: CountedLease, userLimit: number): boolean {
@@ -56,10 +56,10 @@ export class LeaseCapacity {
     return this.all.owners.countFor(lease.owner) - reserve < userLimit;
   }
 
-  hasBytesFor(lease: CountedLease): boolean {
-    return (
-      this.all.bytes - reserveFor(lease, this.ttl.bytes, kvLimits.reservedLeaseBytes) < kvLimits.leaseTableBytesMax
-    );
+  /** Whether the table is below its limit on bytes, even with `addedBytes` more. */
+  hasBytesFor(lease: CountedLease, addedBytes = 0): boolean {
+    const reserve = reserveFor(lease, this.ttl.bytes, kvLimits.reservedLeaseBytes);
+    return this.all.bytes + addedBytes - reserve < kvLimits.leaseTableBytesMax;
   }
 
   /** The limit of which the largest share is in use. */

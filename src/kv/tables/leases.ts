@@ -22,7 +22,8 @@ import {
   type LeaseDeadline,
   type PagedLease,
 } from './deadline-pages.js';
-import { LeaseCapacity } from './lease-capacity.js';
+import { EvictionQueue } from './eviction-queue.js';
+import { LeaseCapacity, type CountedLease } from './lease-capacity.js';
 import { mayUseOwned, ownerBytes, readOwner, writeOwner } from './owner.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 
@@ -32,7 +33,7 @@ export interface Lease {
   /** Whether it is a TTL lease (`GrantLeaseOperation`). The key of its record stores this. */
   readonly holdsTtlKeys: boolean;
   readonly ttlMs: number;
-  /** The cluster time from which the lease may expire. Never decreases. */
+  /** The cluster time from which the lease may expire. Only `ageTtlLeases` decreases it. */
   readonly deadlineMs: number;
   /** The keys currently attached to the lease. */
   readonly keys: ReadonlySet<ByteString>;
@@ -82,9 +83,12 @@ const unownedRecordBytes = ownerOffset + checksumBytes;
 export class LeaseTable implements ReplicatedTable {
   readonly hash = new ContentHash();
   readonly capacity = new LeaseCapacity();
+  /** What would be in use if all empty TTL leases were evicted. */
+  readonly capacityAfterEviction = new LeaseCapacity();
   /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
   private readonly leases = new Map<LeaseId, LeaseState>();
+  private readonly evictionQueue = new EvictionQueue();
   private readonly deadlinePages = new DeadlinePages(this.hash);
   /** The ids of all leases, in ascending order. */
   private readonly sortedIds: LeaseId[] = [];
@@ -146,6 +150,39 @@ export class LeaseTable implements ReplicatedTable {
   }
 
   /**
+   * Evicts as few empty TTL leases as are needed to admit a new lease, and returns their ids. It evicts none if that
+   * would not be enough.
+   */
+  evictFor(lease: CountedLease, userLimit: number): LeaseId[] {
+    const { capacity, capacityAfterEviction, evictionQueue } = this;
+    const evicted: LeaseId[] = [];
+    if (!capacityAfterEviction.userAdmits(lease, userLimit) || !capacityAfterEviction.clusterAdmits(lease))
+      return evicted;
+    for (;;) {
+      const isAtUserLimit = !capacity.userAdmits(lease, userLimit);
+      // A lease whose own bytes fill the table could not take a key.
+      if (!isAtUserLimit && capacity.clusterAdmits(lease, emptyLeaseBytes(lease))) break;
+      const id = isAtUserLimit ? evictionQueue.firstIdOfUser(lease.owner) : evictionQueue.firstId;
+      if (id === undefined) break;
+      this.end(this.mustGet(id));
+      evicted.push(id);
+    }
+    this.removeSortedIds(evicted);
+    return evicted;
+  }
+
+  /** Moves the deadlines of all TTL leases earlier. */
+  ageTtlLeases(byMs: number): void {
+    for (const lease of this.leases.values()) {
+      if (!lease.holdsTtlKeys) continue;
+      this.setDeadline(lease, Math.max(0, lease.deadlineMs - byMs));
+      lease.recordDeadlineMs = lease.deadlineMs;
+      this.markDirty(lease);
+    }
+    this.recomputeDeadlineBound();
+  }
+
+  /**
    * Caches `check`, which must depend only on the lease's keys and on the immutable `subject`. A lease with
    * thousands of keys is renewed much more often than it changes.
    */
@@ -161,7 +198,7 @@ export class LeaseTable implements ReplicatedTable {
   /** Renews a lease that exists. `hasPages` is true if the format level has deadline pages. */
   renew(id: LeaseId, nowMs: number, hasPages: boolean): void {
     const lease = this.mustGet(id);
-    lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
+    this.setDeadline(lease, Math.max(lease.deadlineMs, nowMs + lease.ttlMs));
     // A backup reads the deadline of a TTL lease from its own record.
     if (!lease.holdsTtlKeys && hasPages && this.deadlinePages.update(lease)) return;
     lease.recordDeadlineMs = lease.deadlineMs;
@@ -192,9 +229,8 @@ export class LeaseTable implements ReplicatedTable {
   /** Attaches a key that is not yet on the lease. */
   attach(id: LeaseId, key: ByteString): void {
     const lease = this.mustGet(id);
-    lease.keys.add(key);
+    this.addKey(lease, key);
     this.keyCheckCache.delete(lease);
-    this.adjustKeyBytes(lease, key, 1);
     this.markKeyDirty(lease, key, false);
   }
 
@@ -204,6 +240,7 @@ export class LeaseTable implements ReplicatedTable {
     lease.keys.delete(key);
     this.keyCheckCache.delete(lease);
     this.adjustKeyBytes(lease, key, -1);
+    if (isEvictable(lease)) this.enqueueForEviction(lease);
     this.markKeyDirty(lease, key, true);
   }
 
@@ -224,18 +261,7 @@ export class LeaseTable implements ReplicatedTable {
 
   /** Removes leases and detaches their keys, which the caller has deleted. */
   remove(ids: readonly LeaseId[]): void {
-    for (const id of ids) {
-      const lease = this.mustGet(id);
-      this.leases.delete(id);
-      this.capacity.addLease(lease, -1);
-      this.deadlinePages.remove(lease);
-      const { keys, keyBytes } = lease;
-      const bytes = leaseOverheadBytes + ownerBytes(lease.owner) + keyBytes + keys.size * keyOverheadBytes;
-      this.capacity.addBytes(lease, -bytes);
-      this.dirtyBytes += keyBytes + keys.size * (storeKeyLength + checksumBytes);
-      lease.isEnded = true;
-      this.markDirty(lease);
-    }
+    for (const id of ids) this.end(this.mustGet(id));
     this.removeSortedIds(ids);
   }
 
@@ -284,8 +310,7 @@ export class LeaseTable implements ReplicatedTable {
     const lease = this.leases.get(id);
     if (lease === undefined) throw corruptRecordError(storeKey, 'attaches a key to a lease that does not exist');
     const key = storeKey.slice(storeKeyLength);
-    lease.keys.add(key);
-    this.adjustKeyBytes(lease, key, 1);
+    this.addKey(lease, key);
     this.hash.add(...hashTableRecord(storeKey, record));
   }
 
@@ -297,10 +322,45 @@ export class LeaseTable implements ReplicatedTable {
 
   private add(lease: LeaseState): void {
     this.leases.set(lease.id, lease);
-    this.capacity.addLease(lease, 1);
+    countLease(this.capacity, lease, 1);
+    if (isEvictable(lease)) this.evictionQueue.add(lease);
+    else countLease(this.capacityAfterEviction, lease, 1);
     this.sortedIds.splice(countBelow(this.sortedIds, lease.id), 0, lease.id);
-    this.capacity.addBytes(lease, leaseOverheadBytes + ownerBytes(lease.owner));
     this.deadlineLowerBoundMs = Math.min(this.deadlineLowerBoundMs, lease.deadlineMs);
+  }
+
+  /** The caller removes the id from `sortedIds`. */
+  private end(lease: LeaseState): void {
+    this.leases.delete(lease.id);
+    countLease(this.capacity, lease, -1);
+    if (isEvictable(lease)) this.evictionQueue.delete(lease);
+    else countLease(this.capacityAfterEviction, lease, -1);
+    this.deadlinePages.remove(lease);
+    this.dirtyBytes += lease.keyBytes + lease.keys.size * (storeKeyLength + checksumBytes);
+    lease.isEnded = true;
+    this.markDirty(lease);
+  }
+
+  private addKey(lease: LeaseState, key: ByteString): void {
+    if (isEvictable(lease)) this.dequeueFromEviction(lease);
+    lease.keys.add(key);
+    this.adjustKeyBytes(lease, key, 1);
+  }
+
+  private setDeadline(lease: LeaseState, deadlineMs: number): void {
+    if (isEvictable(lease)) this.evictionQueue.delete(lease);
+    lease.deadlineMs = deadlineMs;
+    if (isEvictable(lease)) this.evictionQueue.add(lease);
+  }
+
+  private enqueueForEviction(lease: LeaseState): void {
+    this.evictionQueue.add(lease);
+    countLease(this.capacityAfterEviction, lease, -1);
+  }
+
+  private dequeueFromEviction(lease: LeaseState): void {
+    this.evictionQueue.delete(lease);
+    countLease(this.capacityAfterEviction, lease, 1);
   }
 
   /** A splice moves half of all ids on average, so many ids are removed in one pass instead. */
@@ -322,7 +382,9 @@ export class LeaseTable implements ReplicatedTable {
 
   private adjustKeyBytes(lease: LeaseState, key: ByteString, by: 1 | -1): void {
     lease.keyBytes += by * key.length;
-    this.capacity.addBytes(lease, by * (key.length + keyOverheadBytes));
+    const bytes = by * (key.length + keyOverheadBytes);
+    this.capacity.addBytes(lease, bytes);
+    this.capacityAfterEviction.addBytes(lease, bytes);
   }
 
   private markDirty(lease: LeaseState): void {
@@ -366,6 +428,19 @@ export class LeaseTable implements ReplicatedTable {
     for (const { deadlineMs } of this.leases.values()) if (deadlineMs < earliest) earliest = deadlineMs;
     this.deadlineLowerBoundMs = earliest;
   }
+}
+
+function isEvictable({ holdsTtlKeys, keys }: Lease): boolean {
+  return holdsTtlKeys && keys.size === 0;
+}
+
+function emptyLeaseBytes({ owner }: CountedLease): number {
+  return leaseOverheadBytes + ownerBytes(owner);
+}
+
+function countLease(capacity: LeaseCapacity, lease: Lease, by: 1 | -1): void {
+  capacity.addLease(lease, by);
+  capacity.addBytes(lease, by * (emptyLeaseBytes(lease) + lease.keyBytes + lease.keys.size * keyOverheadBytes));
 }
 
 function newLease(

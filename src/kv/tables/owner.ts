@@ -67,7 +67,8 @@ export class OwnerCounts {
   }
 }
 
-function quotaKey(owner: PrincipalName | undefined): string | undefined {
+/** The name of the user that an owner counts against or, for an owner that is no user, that owner. */
+export function quotaKey(owner: PrincipalName | undefined): string | undefined {
   return principalToUserName(owner === sharedOwnerPrefix ? undefined : owner) ?? owner;
 }
 

@@ -83,6 +83,17 @@ export class ExpiryProposer {
     this.awaitApplied(this.entryInFlight);
   }
 
+  /** Returns the index of the entry, or `undefined` if this node cannot propose it now. */
+  proposeTtlAging(byMs: Millis): LogIndex | undefined {
+    const { raft, formatLevel, formatSupport } = this.context;
+    if (this.isHalted || raft.role !== 'leader' || formatLevel < formatSupport.commandLevels.ageTtlLeases)
+      return undefined;
+    const commands: LeaderCommand[] = [{ kind: 'ageTtlLeases', byMs }, { kind: 'expireLeases' }];
+    return this.propose(
+      encodeEntryPayload(this.clusterClock.nextEntryTimes(), formatLevel, commands.map(encodeCommand)),
+    );
+  }
+
   /**
    * Proposes the next entry in the next tick if the applied one has left leases that were already due at its time. Leases
    * that became due since then wait for the next heartbeat, or a steady flow of them would cost a sync each.

@@ -74,7 +74,7 @@ export class Replica implements RaftOutputHandler {
   private readonly leaseGuard: LeaderLeaseGuard;
   private readonly voterTiming: VoterTimingFeed;
   private tickTimer: TimerHandle | undefined;
-  private readonly expiryProposer: ExpiryProposer;
+  readonly expiryProposer: ExpiryProposer;
   private readonly historyRetention: HistoryRetention;
   private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;

@@ -216,6 +216,9 @@ export type RevisionAtRequest = FrameValue<typeof revisionAtFrame>;
 const leasesFrame = defineFrame(17, 'leases', { ...readRequestFields, after: count, limit: positiveUint });
 export type LeasesRequest = FrameValue<typeof leasesFrame>;
 
+/** As the `after` of a `leaseKeys` request, it reads the lease without its keys. */
+export const afterAllKeys = '\xff'.repeat(kvLimits.keyBytesMax);
+
 /** The keys of one lease after the key `after`, in byte order. */
 const leaseKeysFrame = defineFrame(18, 'leaseKeys', {
   ...readRequestFields,

@@ -113,6 +113,14 @@ const leaderCodecs: {
     check: () => undefined,
     read: () => ({ kind: 'expireLeases' }),
   },
+  // u64 byMs
+  ageTtlLeases: {
+    number: 21,
+    sizeBytes: uintBytes,
+    write: (into, { byMs }) => writeUint(into, 1, byMs),
+    check: (bytes, at) => checkUint(bytes, at, 'byMs'),
+    read: (bytes, at) => ({ kind: 'ageTtlLeases', byMs: readUint(bytes, at) }),
+  },
   login: {
     number: 20,
     sizeBytes: (command) => encodeLogin(command).length,

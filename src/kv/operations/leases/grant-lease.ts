@@ -13,7 +13,7 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // This operation touches no key.
   },
 
-  apply({ txn, tables }, context, { leaseId, ttlMs, shared, holdsTtlKeys = false }) {
+  apply({ txn, tables, formatSupport }, context, { leaseId, ttlMs, shared, holdsTtlKeys = false }) {
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
     const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
     if (ttlMs > ttlMsMax) return txn.buildResult('INVALID_ARGUMENT', 0);
@@ -21,8 +21,13 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     const grantor = tables.access.state.isEnabled ? context.principal : undefined;
     const principal = shared === true ? sharedOwner(grantor) : context.principal;
     const userLimit = tables.access.userLimit(context.principal, 'leases');
-    const isOverShare = !tables.leases.capacity.userAdmits({ owner: principal, holdsTtlKeys }, userLimit);
-    if (isOverShare && tables.leases.get(leaseId) === undefined) return txn.buildResult('LEASE_LIMIT', 0);
+    if (tables.leases.get(leaseId) === undefined) {
+      const lease = { owner: principal, holdsTtlKeys };
+      if (formatSupport.commandLevels.ttlLeaseEviction <= context.formatLevel) {
+        for (const id of tables.leases.evictFor(lease, userLimit)) context.effectsHash.addNumber(id);
+      }
+      if (!tables.leases.capacity.userAdmits(lease, userLimit)) return txn.buildResult('LEASE_LIMIT', 0);
+    }
     // No other effect of the command includes the lease's owner and mark, so add them to the state hash here.
     if (principal !== undefined) context.effectsHash.addText(principal);
     if (holdsTtlKeys) context.effectsHash.addText('holdsTtlKeys');

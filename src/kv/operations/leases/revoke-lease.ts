@@ -17,11 +17,13 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
   },
 
   apply(scope, context, { leaseId }) {
-    const { txn, tables } = scope;
+    const { txn, tables, formatSupport } = scope;
     const lease = tables.leases.get(leaseId);
     if (lease === undefined) return txn.buildResult('LEASE_NOT_FOUND', 0);
+    const checksTtlKeys = formatSupport.commandLevels.ttlLeaseRights <= context.formatLevel;
     // A large lease is deleted over several calls of this function. Only the first checks the permission.
-    if (context.prefetch === undefined && !mayRevoke(tables, lease, context)) return txn.buildResult('DENIED', 0);
+    if (context.prefetch === undefined && !mayRevoke(tables, lease, context, checksTtlKeys))
+      return txn.buildResult('DENIED', 0);
     context.prefetch ??= new LeaseDeletion([lease]);
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
     return context.prefetch.advance(scope) ? txn.buildResult('OK', txn.writeCount) : undefined;
