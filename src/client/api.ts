@@ -354,13 +354,16 @@ export interface History {
    * Restores the keys that a revision changed to their earlier values, atomically and exactly once. A
    * `prefix`, or `start` and `end`, limits it to those keys; with access control it needs read on that range.
    *
+   * A key whose TTL is still running gets its time left. Any other key that had a lease or a TTL becomes permanent,
+   * unless you pass `skipLeased`.
+   *
    * Fails with CONFLICT, changing nothing, if one of the keys has been written since (`details` lists them);
    * with COMPACTED if the earlier values have been compacted; and as `txn` does.
    *
    * @example
    * ```ts
    * const { revision } = await kv.delete({ prefix: 'users/' });
-   * await kv.undo(revision);
+   * await kv.undo(revision, { skipLeased: true });
    * ```
    */
   undo(revision: Revision, options?: UndoOptions): Promise<UndoResult>;

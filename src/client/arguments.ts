@@ -505,7 +505,16 @@ function checkEndpoint(
   );
 }
 
-/** Validates the TTL of a lease or a key. */
+/** Validates the TTL of a key, and rounds it up to whole milliseconds and to at least a second. */
+export function checkKeyTtl(value: unknown, name = 'ttlMs'): number {
+  const { leaseTtlMsMin, leaseTtlMsMax } = storeLimits;
+  if (typeof value === 'number' && value > 0 && value <= leaseTtlMsMax)
+    return Math.max(leaseTtlMsMin, Math.ceil(value));
+  const bounds = `above 0 and at most ${leaseTtlMsMax} (30 days)`;
+  throw invalidArgumentError(`${name} must be a number of milliseconds ${bounds}, not ${describeArgument(value)}`);
+}
+
+/** Validates the TTL of a lease. */
 export function checkTtl(value: unknown, name = 'ttlMs'): number {
   const { leaseTtlMsMin, leaseTtlMsMax } = storeLimits;
   const isInteger = typeof value === 'number' && Number.isSafeInteger(value);

@@ -33,7 +33,7 @@ import { diff, readKeyHistory, undo } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { leaseTimes, LeaseTimes } from './leases/lease-times.js';
 import { Leases } from './leases/leases.js';
-import { TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
+import { discardTtlLeases, TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
 import { scrubMethod, scrubNode, type ScrubReport } from './scrub.js';
 import { Listeners } from './listeners.js';
@@ -234,7 +234,7 @@ export class KvorumClient implements Kvorum {
     const keyBytes = check.checkKey(key);
     const signal = check.checkSignal(given.signal);
     const guard = check.checkGuard(given.guard);
-    const ttlMs = given.ttlMs === undefined ? undefined : check.checkTtl(given.ttlMs);
+    const ttlMs = given.ttlMs === undefined ? undefined : check.checkKeyTtl(given.ttlMs);
     return this.#updateRunner.run({
       key: keyBytes,
       fn: check.checkUpdateFunction(fn),
@@ -272,7 +272,7 @@ export class KvorumClient implements Kvorum {
   ): Promise<PutResult | undefined> {
     const given = check.checkOptions(options, 'setTtl');
     const put = { kind: 'put', key: check.checkKey(key), value: new Uint8Array(0), keepValue: true } as const;
-    const expiry = ttlMs === null ? undefined : { ttlMs: check.checkTtl(ttlMs) };
+    const expiry = ttlMs === null ? undefined : { ttlMs: check.checkKeyTtl(ttlMs) };
     if (given.ifRevision !== undefined) {
       const revision = check.checkRevision(given.ifRevision, 'ifRevision', 1);
       return this.#putWithOptions({ ...put, condition: { kind: 'modRevision', revision } }, { ...given, ...expiry });
@@ -387,6 +387,7 @@ export class KvorumClient implements Kvorum {
       createHistoryCalls(this.#requester, given),
       check.checkRevision(revision, 'revision', 1),
       check.checkRange(given),
+      check.checkBooleanOption(given.skipLeased, 'skipLeased'),
     );
   }
 
@@ -591,7 +592,12 @@ export class KvorumClient implements Kvorum {
     return openBackup(this.#engine, check.checkOptions(options, 'backup'), this.#timeoutMs);
   }
 
-  /** @internal For the mirror. */
+  /** @internal For the test cluster. */
+  [discardTtlLeases](): void {
+    this.#ttlKeys.discardLeases();
+  }
+
+  /** @internal For the mirror and `kvorum lease list`. */
   [leaseTimes](): LeaseTimes {
     return this.#leaseTimes;
   }

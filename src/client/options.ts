@@ -196,8 +196,9 @@ export interface PutOptions extends WriteOptions {
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds. 1,000 to
-   * 2,592,000,000 (30 days). Cannot be combined with `lease`. Default: the key does not expire.
+   * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds, and by any time without a
+   * leader. Above 0 and at most 2,592,000,000 (30 days); it is rounded up to at least a second.
+   * Cannot be combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
   /**
@@ -389,7 +390,13 @@ export interface HistoryOptions extends CallOptions {
 export interface DiffOptions extends CallOptions, RangeSelection {}
 
 /** Options of `undo`. Without a range, it undoes the whole revision. */
-export interface UndoOptions extends WriteOptions, RangeSelection {}
+export interface UndoOptions extends WriteOptions, RangeSelection {
+  /**
+   * Leave a key absent if its earlier version had a lease, or a TTL that has run out, instead of making it permanent. If
+   * the revision overwrote such a key, it is deleted. Default false.
+   */
+  readonly skipLeased?: boolean | undefined;
+}
 
 /** A position in history: after a whole revision, or after one change within it. It can be stored as JSON. */
 export interface WatchPosition {
@@ -600,7 +607,7 @@ export const optionNames = {
   take: fieldNames<TakeOptions>({ waitMs: true, signal: true }),
   history: fieldNames<HistoryOptions>({ limit: true, revision: true, ...callOptionNames }),
   diff: fieldNames<DiffOptions>({ ...rangeSelectionNames, ...callOptionNames }),
-  undo: fieldNames<UndoOptions>({ ...rangeSelectionNames, ...writeOptionNames }),
+  undo: fieldNames<UndoOptions>({ ...rangeSelectionNames, ...writeOptionNames, skipLeased: true }),
   watch: fieldNames<WatchOptions>({
     ...watchSelectionNames,
     startRevision: true,

@@ -39,10 +39,10 @@ export function isPermanentKey({ keyText, leaseId }: Pick<Entry, 'keyText' | 'le
 }
 
 /** An overdue key gets the shortest TTL, so that the target still passes through the source's revision. */
-export function toWriteStep(write: MirrorWrite, nowMs: number): WriteStep {
+export function toWriteStep(write: MirrorWrite, nowMs: number, shortestTtlMs: number): WriteStep {
   if (!('expiresAtMs' in write)) return write;
   const { expiresAtMs, ...put } = write;
-  const ttlMs = Math.max(kvLimits.leaseTtlMsMin, Math.min(kvLimits.leaseTtlMsMax, Math.ceil(expiresAtMs - nowMs)));
+  const ttlMs = Math.max(shortestTtlMs, Math.min(kvLimits.leaseTtlMsMax, Math.ceil(expiresAtMs - nowMs)));
   return { ...put, ttlMs };
 }
 

@@ -11,6 +11,7 @@ import { toWriteStep, type MirrorWrite } from './mirrored-keys.js';
 import type { MirrorEnv, OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
+import { TransferTime } from './transfer-time.js';
 
 export interface MirrorStep {
   readonly writes: readonly MirrorWrite[];
@@ -46,6 +47,7 @@ export class MirrorTarget {
   /** The steps in flight, oldest first. */
   private readonly pendingSteps: PendingStep[] = [];
   private pendingStepsLimit = 1;
+  private readonly transferTime = new TransferTime();
 
   constructor(client: Kvorum, retrier: OutageRetrier, env: MirrorEnv, signal: AbortSignal) {
     this.env = env;
@@ -167,11 +169,13 @@ export class MirrorTarget {
     writes: readonly MirrorWrite[],
     condition: CompareOptions = { key: recordKey, modRevision: this.recordModRevision },
   ): Promise<TransactionResult> {
-    return this.retrier.retry('target', () => {
-      const nowMs = this.env.nowMs();
-      const success = writes.map((write) => toWriteStep(write, nowMs));
-      return this.client.txn({ compare: [condition], success }, { signal: this.signal });
-    });
+    return this.retrier.retry('target', () =>
+      this.transferTime.measure(estimateBytes(writes), this.env, (shortestTtlMs) => {
+        const nowMs = this.env.nowMs();
+        const success = writes.map((write) => toWriteStep(write, nowMs, shortestTtlMs));
+        return this.client.txn({ compare: [condition], success }, { signal: this.signal });
+      }),
+    );
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {

@@ -93,7 +93,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ifAbsent: 'flag',
       previous: 'flag',
       lease: 'lease',
-      ttlMs: 'other',
+      ttlMs: 'duration',
       keepLease: 'flag',
       ...ofWrite,
     },
@@ -106,13 +106,13 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ['k', 'bytes'],
       [() => 'v', 'function'],
     ],
-    options: { ttlMs: 'other', ...ofWrite },
+    options: { ttlMs: 'duration', ...ofWrite },
   },
   getTtl: { given: [['k', 'bytes']], options: ofCall },
   setTtl: {
     given: [
       ['k', 'bytes'],
-      [null, 'null'],
+      [null, 'null', 'duration'],
     ],
     options: { ifRevision: 'count', ...ofWrite },
   },
@@ -136,7 +136,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       ['k', 'bytes'],
       [5, 'integer'],
     ],
-    options: { previous: 'flag', ttlMs: 'other', ...ofWrite },
+    options: { previous: 'flag', ttlMs: 'duration', ...ofWrite },
   },
   history: { given: [['k', 'bytes']], options: { limit: 'count', revision: 'count', ...ofCall } },
   diff: {
@@ -146,7 +146,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     ],
     options: { ...ofSelection, ...ofCall },
   },
-  undo: { given: [[1, 'count']], options: { ...ofWrite, ...ofSelection } },
+  undo: { given: [[1, 'count']], options: { skipLeased: 'flag', ...ofWrite, ...ofSelection } },
   watch: {
     given: [],
     options: {

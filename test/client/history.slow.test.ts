@@ -79,7 +79,7 @@ describe('diff and undo', () => {
     expect(await kv.diff(revision - 1, revision, { prefix: 'c' })).toHaveLength(1);
     expect(await kv.diff(revision)).toEqual([]);
     expect(await kv.diff(0)).toHaveLength(2);
-    expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 3 });
+    expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 3, madePermanent: [], skipped: [] });
     expect((await kv.range().all()).map((entry) => `${entry.keyText}=${entry.text()}`)).toEqual(['a=1', 'b=1']);
     // It was written over: by the undo.
     const refused = kv.undo(revision);

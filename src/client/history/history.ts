@@ -83,22 +83,23 @@ export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, t
 }
 
 /** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
-export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpan): Promise<UndoResult> {
+export async function undo(
+  calls: HistoryCalls,
+  revision: Revision,
+  span: KeySpan,
+  skipLeased: boolean,
+): Promise<UndoResult> {
   const last = await readLastChanges(calls, span, revision - 1, revision);
-  const keys = [...last.keys()].sort();
-  const before = await readRecordsAt(calls, keys, revision - 1);
-  const expiries = await readExpiries(calls, before);
-  const success = keys.flatMap((key, at): WriteOperation[] => {
-    const record = before[at];
-    if (record !== undefined) return [{ kind: 'put', key, value: record.value, ...expiries.get(record.leaseId) }];
-    return last.get(key)?.deleted === true ? [] : [{ kind: 'delete', key }];
-  });
+  const { keys, success, leasedKeys } = await planUndo(calls, revision, last, skipLeased);
   const compare = unchangedSinceCompares(revision, keys, last);
   const operationsLeft = storeLimits.transactionOperationsMax - success.length - compare.length;
   const named = keys.slice(0, Math.max(0, Math.min(conflictErrorKeysMax, operationsLeft)));
   const failure = revisionReadSteps(named);
   const response = await calls.commit({ kind: 'transaction', compare, success, failure });
-  if (response.path.charCodeAt(0) === 1) return { revision: response.revision, keys: success.length };
+  if (response.path.charCodeAt(0) === 1) {
+    const [madePermanent, skipped] = skipLeased ? [[], leasedKeys] : [leasedKeys, []];
+    return { revision: response.revision, keys: success.length, madePermanent, skipped };
+  }
   const written = named.flatMap((key, at) => {
     const now = revisionReadByStep(response, at);
     return now === (last.get(key)?.deleted === true ? 0 : revision) ? [] : [{ key: formatKey(key), revision: now }];
@@ -114,10 +115,45 @@ export async function undo(calls: HistoryCalls, revision: Revision, span: KeySpa
   );
 }
 
+interface UndoPlan {
+  /** The keys that must be unchanged since the revision, in ascending order. */
+  readonly keys: ByteString[];
+  readonly success: WriteOperation[];
+  /** The keys whose earlier version had a lease that is not a running TTL, as text. */
+  readonly leasedKeys: string[];
+}
+
+async function planUndo(
+  calls: HistoryCalls,
+  revision: Revision,
+  last: ReadonlyMap<ByteString, ChangeRecord>,
+  skipLeased: boolean,
+): Promise<UndoPlan> {
+  const changedKeys = [...last.keys()].sort();
+  const before = await readRecordsAt(calls, changedKeys, revision - 1);
+  const expiries = await readExpiries(calls, before, skipLeased);
+  const plan: UndoPlan = { keys: [], success: [], leasedKeys: [] };
+  for (const [at, key] of changedKeys.entries()) {
+    const record = before[at];
+    const losesLease = record !== undefined && record.leaseId !== 0 && !expiries.has(record.leaseId);
+    if (losesLease) plan.leasedKeys.push(Buffer.from(key, 'latin1').toString('utf8'));
+    const isSkipped = losesLease && skipLeased;
+    const wasDeleted = last.get(key)?.deleted === true;
+    // Such a key is not written, so it is no conflict if its holder has created it again.
+    if (isSkipped && wasDeleted) continue;
+    plan.keys.push(key);
+    if (record !== undefined && !isSkipped)
+      plan.success.push({ kind: 'put', key, value: record.value, ...expiries.get(record.leaseId) });
+    else if (!wasDeleted) plan.success.push({ kind: 'delete', key });
+  }
+  return plan;
+}
+
 /** The time left of the records' TTLs. The keys get new leases, because the old ones may belong to another user. */
 async function readExpiries(
   calls: HistoryCalls,
   records: readonly (KeyRecord | undefined)[],
+  skipsOverdue: boolean,
 ): Promise<Map<LeaseId, { readonly ttlMs: number }>> {
   const keyByLease = new Map<LeaseId, ByteString>();
   for (const record of records)
@@ -125,10 +161,12 @@ async function readExpiries(
   const leases = await calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
   const { leaseTtlMsMin, leaseTtlMsMax } = kvLimits;
   return new Map(
-    leases.map(({ leaseId, remainingMs }) => [
-      leaseId,
-      { ttlMs: Math.max(leaseTtlMsMin, Math.min(leaseTtlMsMax, remainingMs)) },
-    ]),
+    leases
+      .filter(({ remainingMs }) => remainingMs > 0 || !skipsOverdue)
+      .map(({ leaseId, remainingMs }) => [
+        leaseId,
+        { ttlMs: Math.max(leaseTtlMsMin, Math.min(leaseTtlMsMax, remainingMs)) },
+      ]),
   );
 }
 

@@ -25,6 +25,10 @@ export interface Difference {
 export interface UndoResult {
   /** The store's revision after the undo. An undo is an ordinary write and can itself be undone. */
   readonly revision: Revision;
-  /** The number of keys restored. */
+  /** The number of keys that were written or deleted. */
   readonly keys: number;
+  /** The keys that had a lease or a TTL and were restored without one, as UTF-8 text. Empty with `skipLeased`. */
+  readonly madePermanent: readonly string[];
+  /** The keys that `skipLeased` has left out or deleted, as UTF-8 text. */
+  readonly skipped: readonly string[];
 }

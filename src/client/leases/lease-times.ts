@@ -2,6 +2,8 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { idempotencyRecordSpan } from '../../kv/access/intervals.js';
+import type { LeaseId } from '../../kv/commands.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
 import type { LeaseTime, LeaseTimesResponse } from '../../wire/clients/responses.js';
@@ -13,7 +15,7 @@ import type { CallOptions, KeyTtl } from '../options.js';
 import { buildGetAtRevision, readFieldsAtRevision } from '../read-requests.js';
 import { timeLeftMs } from '../wait-scope.js';
 
-/** The symbol that names a client's `LeaseTimes`, which the mirror uses. It is not part of the public API. */
+/** The symbol that names a client's `LeaseTimes`, for the mirror and the CLI. It is not part of the public API. */
 export const leaseTimes = Symbol('leaseTimes');
 
 /** How long a client relies on having seen a format level without TTL leases. */
@@ -63,6 +65,20 @@ export class LeaseTimes {
       if (!KvorumError.is(error, 'UNSUPPORTED')) throw error;
     }
     return found.filter(({ holdsTtlKeys }) => holdsTtlKeys);
+  }
+
+  /** Like `readTtlLeases`, for a caller that knows no key of the leases. */
+  async selectTtlLeases(ids: readonly LeaseId[], options: CallOptions): Promise<Set<LeaseId>> {
+    if (ids.length === 0 || !(await this.hasTtlLeases(options))) return new Set();
+    const whoami = { kind: 'whoami', ...readFieldsAtRevision(0) } as const;
+    const { user = '' } = responseOrThrow(await this.#requester.call<'whoami'>(whoami, options), whoami);
+    // A TTL lease can be looked up with any key that the caller may read, and every user may read its own request records.
+    const key = idempotencyRecordSpan(user).start;
+    const found = await this.readTtlLeases(
+      ids.map((leaseId) => ({ leaseId, key })),
+      options,
+    );
+    return new Set(found.map(({ leaseId }) => leaseId));
   }
 
   /** Implements `getTtl`. If the key's lease ends between the two reads, the key is read again. */

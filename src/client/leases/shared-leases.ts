@@ -120,6 +120,10 @@ export class SharedLeases {
     else this.#leasesByBucket.set(name, others);
   }
 
+  discardAll(): void {
+    this.#leasesByBucket.clear();
+  }
+
   #findOrGrantLease(
     bucket: ExpiryBucket,
     ttlMs: number,

@@ -6,9 +6,13 @@ import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { storeLimits } from '../engine/limits.js';
 import type { CallOptions } from '../options.js';
 import { WaitScope, timeLeftMs } from '../wait-scope.js';
 import { SharedLeases, type LeaseRequests, type SharedLease } from './shared-leases.js';
+
+/** The symbol that names the client's method for `TtlKeys.discardLeases`. It is not part of the public API. */
+export const discardTtlLeases = Symbol('discardTtlLeases');
 
 export interface TtlWrite {
   /** The TTL of each key. */
@@ -51,6 +55,11 @@ export class TtlKeys {
     this.#sharedLeases = new SharedLeases(engine, requests);
   }
 
+  /** Makes later writes use new leases. */
+  discardLeases(): void {
+    this.#sharedLeases.discardAll();
+  }
+
   /**
    * Calls `write` with a lease for each TTL. Each lease lasts at least that TTL from the time of this call.
    */
@@ -61,25 +70,32 @@ export class TtlKeys {
     // for the same lease.
     const scope = new WaitScope();
     scope.endOnAbort(timed.signal, abortedError);
-    let retries = 0;
+    const rejectedAttemptsMs: number[] = [];
     try {
       for (;;) {
         if (scope.endError !== undefined) throw timed.addErrorContext(scope.endError);
-        const { leaseByTtl, leases, release } = this.#sharedLeases.reserve(timed.ttlsMs, untilMs);
+        const startedMs = this.#engine.nowMs();
+        const extend = (ttlMs: number): number => extendForSlowAttempts(ttlMs, rejectedAttemptsMs);
+        const { leaseByTtl, leases, release } = this.#sharedLeases.reserve(timed.ttlsMs.map(extend), untilMs);
         try {
           if (!(await this.#waitForLeases(leases, timed, untilMs, scope))) continue;
           return await write(
-            (ttlMs) => assertDefined(leaseByTtl.get(ttlMs)?.id, 'the lease for a put with ttlMs'),
+            (ttlMs) => assertDefined(leaseByTtl.get(extend(ttlMs))?.id, 'the lease for a put with ttlMs'),
             remainingMs(),
           );
         } catch (error) {
           if (!isLeaseRejection(error) || leases.some(({ id }) => id === undefined)) throw error;
-          const unusable = timed.isTransaction
-            ? await this.#findEndedOrFullLeases(leases, timed, remainingMs())
-            : leases;
+          const attemptMs = this.#engine.nowMs() - startedMs;
+          const attemptCount = rejectedAttemptsMs.push(attemptMs);
+          const found = timed.isTransaction ? await this.#findEndedOrFullLeases(leases, timed, remainingMs()) : leases;
+          // If the whole lease table is full, only a grant evicts empty leases from it.
+          const mayNeedEviction = found.length === 0 && attemptCount === 1 && error.code === 'LEASE_LIMIT';
+          const unusable = mayNeedEviction ? leases : found;
           for (const lease of unusable) this.#sharedLeases.discard(lease);
-          const mayRetry = retries++ < retriesMax + leases.length && this.#engine.nowMs() < untilMs;
-          if (unusable.length === 0 || !mayRetry) throw error;
+          if (unusable.length === 0 || this.#engine.nowMs() >= untilMs) throw error;
+          if (attemptCount <= retriesMax + leases.length) continue;
+          const wasEvicted = error.code === 'LEASE_NOT_FOUND' && unusable.every(({ ttlMs }) => ttlMs > attemptMs);
+          throw wasEvicted ? timed.addErrorContext(evictedError(error)) : error;
         } finally {
           release();
         }
@@ -162,7 +178,24 @@ export class TtlKeys {
   }
 }
 
-function isLeaseRejection(error: unknown): boolean {
+/**
+ * A write that takes longer to arrive than its lease lasts would be rejected every time. One slow attempt may be due to
+ * an outage, so a TTL is extended only after two.
+ */
+function extendForSlowAttempts(ttlMs: number, rejectedAttemptsMs: readonly number[]): number {
+  if (rejectedAttemptsMs.length < 2) return ttlMs;
+  const neededMs = Math.ceil(1.5 * Math.min(...rejectedAttemptsMs.slice(-2)));
+  return Math.max(ttlMs, Math.min(neededMs, storeLimits.leaseTtlMsMax));
+}
+
+/** At a limit, new leases evict each other, because they are empty until their write arrives. */
+function evictedError(cause: KvorumError): KvorumError {
+  const message =
+    'the cluster or the user is at its limit of leases, so the leases for this ttlMs were evicted before the write arrived; nothing was changed';
+  return new KvorumError('LEASE_LIMIT', message, { cause });
+}
+
+function isLeaseRejection(error: unknown): error is KvorumError {
   const isOfLease = KvorumError.is(error, 'LEASE_LIMIT') || KvorumError.is(error, 'LEASE_NOT_FOUND');
   return isOfLease && error.outcome === 'none';
 }

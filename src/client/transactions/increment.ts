@@ -16,6 +16,6 @@ export function buildIncrement(
   const plain = toTransactionOperation({ success }, 'the increment');
   if (ttlMs === undefined) return plain;
   // A put creates the counter, because an increment step can attach a lease only from format level 11 on.
-  const failure = [{ put: key, value: encodeInteger(by, 'by'), ttlMs: check.checkTtl(ttlMs) }, { get: key }];
+  const failure = [{ put: key, value: encodeInteger(by, 'by'), ttlMs: check.checkKeyTtl(ttlMs) }, { get: key }];
   return toTransactionOperation({ compare: [{ key, exists: true }], success, failure }, 'the increment');
 }

@@ -21,7 +21,7 @@ export function parseExpiry({ lease, ttlMs, keepLease }: PutExpiry, step?: strin
   }
   if (!isSet) return undefined;
   const leaseId = check.checkLeaseId(lease, `lease${where}`);
-  if (leaseId === undefined) return { ttlMs: check.checkTtl(ttlMs, `ttlMs${where}`) };
+  if (leaseId === undefined) return { ttlMs: check.checkKeyTtl(ttlMs, `ttlMs${where}`) };
   if (ttlMs === undefined) return { leaseId };
   throw check.invalidArgumentError(`lease and ttlMs${where} exclude each other; give one of them`);
 }

@@ -34,7 +34,7 @@ export interface LeasedStep {
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * Delete the key this long after the write, as with `put`. 1,000 to 2,592,000,000 (30 days). Cannot be
+   * Delete the key this long after the write, as with `put`. At most 2,592,000,000 (30 days). Cannot be
    * combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
