@@ -3,6 +3,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, getJson } from './data/api.js';
+import type { Lease, LeasePage } from './data/leases.js';
 import { useLoad } from './data/load.js';
 import { encodeUtf8, readBytesField, formatKey } from './text/bytes.js';
 import { formatCount, formatDuration, pluralize } from './text/format.js';
@@ -19,13 +20,6 @@ import {
   WriteButton,
 } from './ui/parts.js';
 
-interface Lease {
-  readonly id: number;
-  readonly ttlMs: number;
-  readonly remainingMs: number;
-  readonly keys: number;
-}
-
 interface Lock {
   readonly name: string;
   readonly isTooLarge: boolean;
@@ -36,14 +30,16 @@ interface Lock {
 const pageSize = 200;
 const contendersMax = 50;
 
+function useLeasePage(kind: 'ordinary' | 'ttl', after: number): ReturnType<typeof useLoad<LeasePage>> {
+  return useLoad((stop) => getJson<LeasePage>('/v1/leases', { kind, after, limit: pageSize }, stop), [after], {
+    pollIntervalMs: 1_000,
+  });
+}
+
 export function LocksScreen(): VNode {
   const [after, setAfter] = useState(0);
   const [name, setName] = useState('');
-  const leases = useLoad(
-    (stop) => getJson<{ leases: Lease[]; more: boolean }>('/v1/leases', { after, limit: pageSize }, stop),
-    [after],
-    { pollIntervalMs: 1_000 },
-  );
+  const leases = useLeasePage('ordinary', after);
   const query = name === '' ? { after } : { name: encodeUtf8(name) };
   const locks = useLoad((stop) => getJson<{ locks: Lock[] }>('/v1/locks', query, stop), [query], {
     pollIntervalMs: 1_000,
@@ -66,7 +62,30 @@ export function LocksScreen(): VNode {
       <Card title="Leases">
         <LoadResultView result={leases}>{(data) => <LeaseTable leases={data.leases} />}</LoadResultView>
       </Card>
+      <TtlLeases />
     </>
+  );
+}
+
+/** TTL leases have their own pages, because they can far outnumber the leases of locks. */
+function TtlLeases(): VNode | null {
+  const [after, setAfter] = useState(0);
+  const { leases = [], more = false } = useLeasePage('ttl', after).data ?? {};
+  if (leases.length === 0 && after === 0) return null;
+  const paging = (
+    <>
+      {after > 0 && <button onClick={() => setAfter(0)}>First page</button>}
+      {more && <button onClick={() => setAfter(leases.at(-1)?.id ?? 0)}>Next page</button>}
+    </>
+  );
+  return (
+    <Card title="Keys with a TTL" toolbar={paging}>
+      <p class="muted">
+        Keys with a similar deadline share a TTL lease, so it cannot be revoked here. Delete a key or change its TTL
+        instead.
+      </p>
+      <LeaseTable leases={leases} />
+    </Card>
   );
 }
 
@@ -138,9 +157,13 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
           </td>
           <td>{formatCount(lease.keys)}</td>
           <td class="actions">
-            <WriteButton kind="danger" onClick={() => revoke(lease.id)}>
-              Revoke
-            </WriteButton>
+            {lease.holdsTtlKeys ? (
+              <Badge tone="plain">TTL lease</Badge>
+            ) : (
+              <WriteButton kind="danger" onClick={() => revoke(lease.id)}>
+                Revoke
+              </WriteButton>
+            )}
           </td>
         </tr>
       ))}

@@ -267,6 +267,9 @@ export interface Backend {
   /** The TTL with which a lease was granted, if this node has applied the grant. It checks no rights. */
   findLeaseTtlMs(id: LeaseId): number | undefined;
 
+  /** Whether this node knows the lease as a TTL lease. It checks no rights. */
+  isTtlLease(id: LeaseId): boolean;
+
   /** This node's own status. `health` is `undefined` while the node is not a running member. */
   status(): { readonly status: NodeStatus; readonly health: NodeHealth | undefined };
 

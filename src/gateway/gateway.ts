@@ -200,6 +200,10 @@ export class Gateway implements Backend {
     return this.context.node.stateMachine?.writtenAtMs(revision);
   }
 
+  isTtlLease(id: LeaseId): boolean {
+    return this.context.node.stateMachine?.isTtlLease(id) === true;
+  }
+
   findLeaseTtlMs(id: LeaseId): number | undefined {
     return this.context.node.stateMachine?.findLeaseTtlMs(id);
   }

@@ -321,6 +321,29 @@ describeWithProgram('chromium', 'the web console', (path) => {
     expect(entries.map((entry) => entry.text())).toEqual(['Barbara', 'Grace', 'mine', 'Ada']);
   });
 
+  test('restores a running TTL, skips other leased keys by default, and labels TTL leases', async () => {
+    const lease = await kv.lease({ ttlMs: 600_000 });
+    await kv.put('shop/claim', '', { lease });
+    const { revision } = await kv.put('shop/voucher', '', { ttlMs: 3_600_000 });
+    await kv.delete({ prefix: 'shop/' });
+    await lease.revoke();
+    await go(`#/history?prefix=shop/&revision=${revision}`);
+    await shows('shop/claim');
+    await click('Restore all');
+    await shows('leaves out 1 leased key', dialog());
+    await confirm('Restore');
+    expect(await kv.get('shop/claim')).toBeUndefined();
+    expect((await kv.getTtl('shop/voucher'))?.remainingMs).toBeGreaterThan(0);
+    await page.getByLabel('Skip leased keys').uncheck();
+    await click('Restore', page.getByRole('article', { name: 'shop/claim' }));
+    await confirm('Restore');
+    expect((await kv.get('shop/claim'))?.leaseId).toBe(0);
+    await kv.delete({ prefix: 'shop/' });
+    await go('#/locks');
+    await region('Keys with a TTL').getByRole('cell', { name: 'TTL lease' }).first().waitFor();
+    expect(await region('Keys with a TTL').getByRole('button', { name: 'Revoke' }).count()).toBe(0);
+  });
+
   test('shows who holds a lock and who waits, and revokes a lease', async () => {
     const held = await kv.lock('locks/report', { ttlMs: 600_000 });
     const waiting = kv.lock('locks/report', { ttlMs: 600_000 });

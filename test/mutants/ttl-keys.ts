@@ -41,4 +41,64 @@ export const ttlKeyMutants: readonly Mutant[] = [
     },
     edits: [{ file: 'mirror/copy.ts', find: '{ ...put, expiresAtMs }', replace: 'put' }],
   },
+  {
+    id: 'TTL5',
+    name: 'leases are evicted before every member knows the rule',
+    test: { file: 'test/kv/lease-eviction.test.ts', name: 'the rules begin with format level 12' },
+    edits: [{ file: 'kv/format-level.ts', find: 'ttlLeaseEviction: 12', replace: 'ttlLeaseEviction: 11' }],
+  },
+  {
+    id: 'TTL6',
+    name: "a user's limit evicts the leases of another user",
+    test: {
+      file: 'test/kv/lease-eviction.test.ts',
+      name: 'grants and revocations at the limits match the model, also after a snapshot',
+    },
+    edits: [
+      {
+        file: 'kv/tables/leases.ts',
+        find: 'evictionQueue.firstIdOfUser(lease.owner)',
+        replace: 'evictionQueue.firstId',
+      },
+    ],
+  },
+  {
+    id: 'TTL7',
+    name: 'the order of eviction depends on how a replica was loaded',
+    test: {
+      file: 'test/kv/lease-eviction.test.ts',
+      name: 'grants and revocations at the limits match the model, also after a snapshot',
+    },
+    edits: [{ file: 'kv/tables/eviction-queue.ts', find: ' || a.id - b.id', replace: '' }],
+  },
+  {
+    id: 'TTL8',
+    name: 'the owner of a TTL lease deletes keys that it may not write',
+    test: { file: 'test/kv/lease-eviction.test.ts', name: 'the rules begin with format level 12' },
+    edits: [
+      {
+        file: 'kv/operations/lease-access.ts',
+        find: 'checksTtlKeys && lease.holdsTtlKeys',
+        replace: 'checksTtlKeys && !lease.holdsTtlKeys',
+      },
+    ],
+  },
+  {
+    id: 'TTL9',
+    name: "a saver's slow clock makes a restore delete live keys",
+    test: {
+      file: 'test/kv/ttl-leases.test.ts',
+      name: "measures the age of the backup when the saver's clock was behind",
+    },
+    edits: [{ file: 'kv/backup/ttl-leases.ts', find: ' && nowMs < wallTimeMs', replace: '' }],
+  },
+  {
+    id: 'TTL10',
+    name: 'a node that lags revokes a TTL lease for an HTTP caller',
+    test: {
+      file: 'test/gateway/ttl-leases.test.ts',
+      name: 'neither API revokes a TTL lease, even on a node that has not applied its grant',
+    },
+    edits: [{ file: 'gateway/lease-revocation.ts', find: '(!isKnownAsOrdinary)', replace: '(isKnownAsOrdinary)' }],
+  },
 ];

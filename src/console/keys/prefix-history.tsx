@@ -4,6 +4,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { asApiError, getJson } from '../data/api.js';
 import { parseEntry, type Entry } from '../data/entries.js';
+import { readRunningTtls } from '../data/leases.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
@@ -143,8 +144,13 @@ function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonl
 function Differences({ revision, differences, lastComparedKey }: Comparison): VNode {
   const title = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
   const canRestoreAll = differences.length > 0 && lastComparedKey === undefined;
+  const [skipsLeased, setSkipsLeased] = useState(true);
+  const restore = (some: readonly Difference[]): void =>
+    void confirmRestore(some, revision, skipsLeased).catch((error) =>
+      showToast(`Cannot read the TTLs: ${asApiError(error).message}`),
+    );
   const restoreAll = (
-    <WriteButton kind="primary" onClick={() => confirmRestore(differences, revision)}>
+    <WriteButton kind="primary" onClick={() => restore(differences)}>
       Restore all
     </WriteButton>
   );
@@ -156,6 +162,12 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
           others.
         </Notice>
       )}
+      {differences.some((one) => lostLeaseId(one) !== 0) && (
+        <label class="switch">
+          <input type="checkbox" checked={skipsLeased} onChange={() => setSkipsLeased(!skipsLeased)} />
+          Skip leased keys that would become permanent
+        </label>
+      )}
       {differences.slice(0, shownDifferencesMax).map((one) => (
         <article key={one.key} class="version" aria-label={formatKey(one.key)}>
           <div class="row">
@@ -165,7 +177,7 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
             <Badge tone={!one.pastEntry ? 'good' : !one.currentEntry ? 'bad' : 'warn'}>
               {!one.pastEntry ? 'created' : !one.currentEntry ? 'deleted' : 'changed'}
             </Badge>
-            <WriteButton onClick={() => confirmRestore([one], revision)}>Restore</WriteButton>
+            <WriteButton onClick={() => restore([one])}>Restore</WriteButton>
           </div>
           <DiffView before={one.pastEntry?.value} after={one.currentEntry?.value} />
         </article>
@@ -177,8 +189,23 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
   );
 }
 
+/** The lease of the earlier version, or 0 if it had none or the key has a current lease to keep. */
+function lostLeaseId({ pastEntry, currentEntry }: Difference): number {
+  return currentEntry?.leaseId ? 0 : (pastEntry?.leaseId ?? 0);
+}
+
 /** One transaction, which fails if any of the keys has changed since it was compared. */
-function confirmRestore(differences: readonly Difference[], revision: number): void {
+async function confirmRestore(selected: readonly Difference[], revision: number, skipsLeased: boolean): Promise<void> {
+  const ttlMsByLease = await readRunningTtls(selected.map(lostLeaseId));
+  const becomesPermanent = (one: Difference): boolean => lostLeaseId(one) !== 0 && !ttlMsByLease.has(lostLeaseId(one));
+  const leased = selected.filter(becomesPermanent).length;
+  const leaseNote = skipsLeased
+    ? `It leaves out ${pluralize(leased, 'leased key')} that would never expire.`
+    : `It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`;
+  const differences = selected
+    .map((one) => (skipsLeased && becomesPermanent(one) ? { ...one, pastEntry: undefined } : one))
+    .filter(({ pastEntry, currentEntry }) => pastEntry !== undefined || currentEntry !== undefined);
+  if (differences.length === 0) return showToast('There is nothing to restore while leased keys are skipped.');
   const conditions = differences.map(({ key, currentEntry }) => ({
     ...toBytesField('key', key),
     ...(currentEntry === undefined ? { exists: false } : { modRevision: currentEntry.modRevision }),
@@ -190,19 +217,17 @@ function confirmRestore(differences: readonly Difference[], revision: number): v
           ...toBytesField('put', key),
           ...toBytesField('value', pastEntry.value),
           keepLease: currentEntry?.leaseId ? true : undefined,
+          ttlMs: currentEntry?.leaseId ? undefined : ttlMsByLease.get(pastEntry.leaseId),
         },
   );
   const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;
-  const leased = differences.filter(
-    ({ pastEntry, currentEntry }) => pastEntry?.leaseId && currentEntry === undefined,
-  ).length;
   confirmAction({
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <p>
         This writes {pluralize(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
         transaction, unless one of them changes first.
-        {leased > 0 && ` It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`}
+        {leased > 0 && ` ${leaseNote}`}
       </p>
     ),
     call: buildJsonCall('POST', '/v1/txn', { compare: conditions, success }),

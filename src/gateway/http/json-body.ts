@@ -25,7 +25,7 @@ function parseNumber(written: string): number | NumberLiteral {
 }
 
 /** Lets a schema for an integer also accept one that is written as `5000.0` or `5e3`. */
-export function allowFloatNotation(schema: z.ZodInt): z.ZodType<number> {
+export function allowFloatNotation(schema: z.ZodNumber): z.ZodType<number> {
   return z.preprocess((given) => (given instanceof NumberLiteral ? Number(given.text) : given), schema);
 }
 

@@ -30,6 +30,10 @@ export const keySchema = z.string().min(1, 'must not be empty').describe('The ke
 export const leaseIdSchema = integerSchema(1).describe('The id of a lease.');
 export const ttlMsSchema = integerSchema(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
 
+const keyTtlError = `must be a number above 0 and at most ${kvLimits.leaseTtlMsMax}`;
+/** The client library rounds the TTL of a key up. */
+export const keyTtlMsSchema = z.number(keyTtlError).positive(keyTtlError).max(kvLimits.leaseTtlMsMax, keyTtlError);
+
 export const callParameters = {
   timeoutMs: integerSchema(1, waitMsMax).optional().describe('How long the node keeps trying. Default 10,000.'),
 };
@@ -80,8 +84,12 @@ const booleansByText: Readonly<Record<string, boolean>> = { '': true, true: true
 
 /** Text that is not of the parameter's type stays text, so that the schema rejects it. */
 function createConverter(name: string, schema: z.ZodType): Parameter['convert'] {
-  const { type } = (schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema).def;
-  if (type === 'number') return (_, text) => (/^\d{1,16}$/.test(text) ? Number(text) : text);
+  const inner = schema instanceof z.ZodOptional ? (schema.unwrap() as z.ZodType) : schema;
+  const { type } = inner.def;
+  if (inner instanceof z.ZodNumber) {
+    const pattern = inner.format === 'safeint' ? /^\d{1,16}$/ : /^\d{1,16}(\.\d{1,32})?$/;
+    return (_, text) => (pattern.test(text) ? Number(text) : text);
+  }
   if (type === 'boolean') return (_, text) => (Object.hasOwn(booleansByText, text) ? booleansByText[text] : text);
   return name === 'cursor' ? (_, text) => text : checkKeyLength;
 }

@@ -6,7 +6,7 @@ import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
 import type { StepKind } from '../../client/internal.js';
 import { allowFloatNotation, describeIssue, NumberLiteral } from './json-body.js';
-import { integerSchema, leaseIdSchema, ttlMsSchema } from './parameters.js';
+import { integerSchema, leaseIdSchema, keyTtlMsSchema } from './parameters.js';
 import type { Json } from './reply.js';
 import { openApiComponent, componentRef } from './schemas.js';
 
@@ -147,7 +147,7 @@ const stepSchema: z.ZodType = openApiComponent(
       by: z.unknown().meta({ type: 'integer' }).transform(toExactInteger).optional().describe('Default 1.'),
       previous: z.boolean().optional().describe("Also returns the key's entry before the write."),
       lease: allowFloatNotation(leaseIdSchema).optional(),
-      ttlMs: allowFloatNotation(ttlMsSchema).optional(),
+      ttlMs: allowFloatNotation(keyTtlMsSchema).optional(),
       keepLease: z.boolean().optional().describe('For put: keeps the TTL or lease of the key, which must exist.'),
     })
     .transform((given, context) => normalizeMinMaxOperand(mergeBase64Fields(given, context))),

@@ -114,12 +114,13 @@ export class Authorizer {
    * Whether the principal may see a lease or its keys. This is the read-side counterpart of the rules in
    * kv/operations/lease-access.ts.
    */
-  maySeeLease(principal: Principal, { owner, keys }: Lease, what: 'lease' | 'keys'): boolean {
+  maySeeLease(principal: Principal, { owner, keys, holdsTtlKeys }: Lease, what: 'lease' | 'keys'): boolean {
     const name = principal === anonymousPrincipal ? undefined : principal.name;
     if (!this.table.state.isEnabled) return mayUseOwned(owner, name);
     const permissions = this.table.permissions.forPrincipal(name);
     if (isSharedOwner(owner))
       return coversKeys(permissions?.read, keys) || (what === 'lease' && coversKeys(permissions?.write, keys));
+    if (holdsTtlKeys && what === 'keys' && !coversKeys(permissions?.read, keys)) return false;
     return isOwner(owner, name) || permissions?.isRoot === true;
   }
 

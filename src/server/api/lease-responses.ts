@@ -12,9 +12,15 @@ import type {
   LeaseTimesResponse,
   Renewal,
 } from '../../wire/clients/responses.js';
-import type { LeaseKeysRequest, LeasesRequest, LeaseTimesRequest } from '../../wire/clients/requests.js';
+import {
+  afterAllKeys,
+  type LeaseKeysRequest,
+  type LeasesRequest,
+  type LeaseTimesRequest,
+} from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
 import { loggedName, type Principal } from './caller.js';
+import type { ScanLimits } from './scans.js';
 
 /** On the leader, `clusterTimeMs` is its running clock, which is ahead of the applied time. */
 export type LeaseSource = Pick<StateMachine, 'leasesAfter' | 'mayRenew' | 'clusterTimeMs'>;
@@ -29,17 +35,19 @@ const leaseBatchSize = 1_000;
 /** Lists the leases that the principal may use. Returns `undefined` while an entry is partly applied. */
 export function buildLeasesResponse(
   state: LeaseSource,
-  frame: LeasesRequest,
+  frame: LeasesRequest & { readonly scanLimits?: ScanLimits },
   principal: Principal,
   isVisible: LeaseFilter = (lease) => isAccessibleTo(lease, principal),
 ): LeasesResponse | undefined {
   const { requestId } = frame;
   const limit = Math.min(frame.limit, wireLimits.pageRecordsMax);
+  const leaseKind = frame.scanLimits?.leaseKind;
   const leases: LeaseSummary[] = [];
   for (let { after } = frame; ;) {
     const found = state.leasesAfter(after, leaseBatchSize);
     if (found === undefined) return undefined;
     for (const lease of found) {
+      if (leaseKind !== undefined && lease.holdsTtlKeys !== (leaseKind === 'ttl')) continue;
       if (!isVisible(lease)) continue;
       if (leases.length === limit) return { kind: 'leases', requestId, leases, more: true };
       leases.push(toLeaseSummary(state, lease));
@@ -67,10 +75,13 @@ export function buildLeaseKeysResponse(
   if (lease?.id !== leaseId) {
     throw new KvorumError('LEASE_NOT_FOUND', `lease ${leaseId} not found (expired, revoked or never granted)`);
   }
-  if (!isVisible(lease)) {
-    const reason = isSharedOwner(lease.owner)
-      ? 'has keys that this user may not read'
-      : 'belongs to another client identity';
+  // The time left of a TTL lease needs no rights to the other keys that share it.
+  const revealed = lease.holdsTtlKeys && after === afterAllKeys ? { ...lease, keys: new Set<string>() } : lease;
+  if (!isVisible(revealed)) {
+    const reason =
+      isSharedOwner(lease.owner) || (lease.holdsTtlKeys && isAccessibleTo(lease, principal))
+        ? 'has keys that this user may not read'
+        : 'belongs to another client identity';
     throw new KvorumError('DENIED', `lease ${leaseId} ${reason}`);
   }
   const remaining = [...lease.keys].filter((key) => key > after).sort((a, b) => (a < b ? -1 : 1));

@@ -432,7 +432,8 @@ function deniedResponse(requestId: number, operation: ClientOperation, result: C
     );
   }
   const what = `lease ${rejectedLeaseId(operation, result)}${isPlanned ? '' : ', or the session,'}`;
-  return errorResponse(requestId, 'DENIED', `${what} belongs to another client identity; nothing was changed`);
+  const orKeys = operation.kind === 'revokeLease' ? ', or the lease has keys that this user may not write' : '';
+  return errorResponse(requestId, 'DENIED', `${what} belongs to another client identity${orKeys}; nothing was changed`);
 }
 
 /** The error message for `LEASE_NOT_FOUND` or `LEASE_LIMIT`. */

@@ -13,6 +13,8 @@ export interface ScanLimits {
   readonly pageBytesMax?: number;
   /** See `CountQuery.countMax`. */
   readonly countMax?: number;
+  /** Lists only the leases of this kind. */
+  readonly leaseKind?: 'ordinary' | 'ttl' | undefined;
 }
 
 export type ScanRequest = (RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest) & {

@@ -49,7 +49,7 @@ describe('a request is rejected without effect', () => {
     ['PUT', '/kv?key=a&%6Bey=a', 400, 'twice'],
     ['PUT', '/kv/a?ttl=5', 400, 'ttlMs'],
     ['PUT', '/kv/a?__proto__=5', 400, 'unknown parameter'],
-    ['PUT', '/kv/a?ttlMs=999', 400, 'from 1000'],
+    ['PUT', '/kv/a?ttlMs=0', 400, 'above 0'],
     ['PUT', '/kv/a?lease=1e3', 400, 'integer'],
     ['PUT', '/kv/a?lease=9007199254740993', 400, 'integer'],
     ['PUT', '/kv/a?lease=1&ttlMs=1000', 400, 'exclude'],

@@ -3,6 +3,8 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import { kvLimits } from '../../../kv/commands.js';
+import { afterAllKeys } from '../../../wire/clients/requests.js';
+import { revokeOrdinaryLease } from '../../lease-revocation.js';
 import type { EtcdContext } from '../context.js';
 import { EtcdError, etcdErrors, grpcCodes } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
@@ -14,7 +16,6 @@ const ttlSecondsMin = 2;
 const pageLimit = 10_000;
 /** The memory that one key or lease takes in a response, besides the key's bytes. */
 const listItemBytes = 64;
-const afterAllKeys = '\xff'.repeat(kvLimits.keyBytesMax);
 
 export class LeaseService {
   private readonly context: EtcdContext;
@@ -61,8 +62,7 @@ export class LeaseService {
   ): Promise<MethodResponse<'Lease.LeaseRevoke'>> {
     const { context } = this;
     if (!isLeaseId(ID)) throw etcdErrors.leaseNotFound;
-    const operation = { kind: 'revokeLease', leaseId: Number(ID) } as const;
-    const { revision } = await context.backend.execute({ kind: 'write', operation }, context.backendCallOptions(call));
+    const { revision } = await revokeOrdinaryLease(context.backend, Number(ID), context.backendCallOptions(call));
     return { header: context.buildHeader(revision) };
   }
 

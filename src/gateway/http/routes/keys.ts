@@ -18,7 +18,7 @@ const getParameters = { key: parameter.keySchema, ...parameter.readParameters };
 const putParameters = {
   key: parameter.keySchema,
   lease: parameter.leaseIdSchema.optional().describe('Deletes the key when this lease ends.'),
-  ttlMs: parameter.ttlMsSchema
+  ttlMs: parameter.keyTtlMsSchema
     .optional()
     .describe('Deletes the key after at least this time. Cannot be combined with lease.'),
   keepLease: parameter.flagSchema('Keeps the TTL or lease of the key, which must exist. Excludes lease and ttlMs.'),

@@ -2,9 +2,10 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import type { Guard, RenewLeasesOperation, RevokeLeaseOperation } from '../../../kv/commands.js';
+import type { Guard, RenewLeasesOperation } from '../../../kv/commands.js';
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
-import type { Command } from '../../backend.js';
+import type { Backend, Command } from '../../backend.js';
+import { revokeOrdinaryLease } from '../../lease-revocation.js';
 import { parseGuard } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
@@ -24,6 +25,7 @@ const leaseSummaryFields = {
   ttlMs: countSchema,
   remainingMs: countSchema,
   keys: countSchema.describe('The number of keys that are attached to the lease.'),
+  holdsTtlKeys: z.boolean().optional().describe('True for a TTL lease, which keys with a TTL share. Otherwise absent.'),
 };
 const leaseSchema = openApiComponent('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
 const leaseListSchema = openApiComponent(
@@ -39,14 +41,11 @@ const leaseDetailsSchema = openApiComponent(
   }),
 );
 
-function leaseToJson({ leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
-  return { id, ttlMs: ttl, remainingMs, keys };
+function leaseToJson(backend: Backend, { leaseId: id, ttlMs: ttl, remainingMs, keyCount: keys }: LeaseSummary): Json {
+  return { id, ttlMs: ttl, remainingMs, keys, holdsTtlKeys: backend.isTtlLease(id) ? true : undefined };
 }
 
-function buildCommand(
-  operation: RenewLeasesOperation | RevokeLeaseOperation,
-  guard: Guard | undefined,
-): Extract<Command, { kind: 'write' }> {
+function buildCommand(operation: RenewLeasesOperation, guard: Guard | undefined): Extract<Command, { kind: 'write' }> {
   return guard === undefined ? { kind: 'write', operation } : { kind: 'write', operation, guard };
 }
 
@@ -78,6 +77,10 @@ export const leaseRoutes: readonly Route[] = [
     parameters: {
       after: integerSchema(0).optional().describe('The last id of the previous page.'),
       limit: limitSchema,
+      kind: z
+        .enum(['ordinary', 'ttl'], 'must be ordinary or ttl')
+        .optional()
+        .describe('Only ordinary leases, or only TTL leases. Default: both.'),
       ...callParameters,
     },
     responses: { 200: { description: 'One page of leases.', schema: leaseListSchema } },
@@ -86,9 +89,10 @@ export const leaseRoutes: readonly Route[] = [
         kind: 'leases',
         after: parameters.after ?? 0,
         limit: parameters.limit ?? pageSize,
+        scanLimits: { leaseKind: parameters.kind },
       } as const;
       const { leases, more } = await backend.query(query, callOptions);
-      return jsonReply({ leases: leases.map(leaseToJson), more });
+      return jsonReply({ leases: leases.map((lease) => leaseToJson(backend, lease)), more });
     },
   }),
   defineRoute({
@@ -106,7 +110,7 @@ export const leaseRoutes: readonly Route[] = [
       const page = { after: parameters.after ?? '', limit: parameters.limit ?? pageSize };
       const found = await backend.query({ kind: 'leaseKeys', leaseId: parameters.id, ...page }, callOptions);
       const attached = found.keys.map((one) => keyToJson(one.key));
-      return jsonReply({ ...leaseToJson(found), attached, more: found.more });
+      return jsonReply({ ...leaseToJson(backend, found), attached, more: found.more });
     },
   }),
   defineRoute({
@@ -114,12 +118,13 @@ export const leaseRoutes: readonly Route[] = [
     path: '/v1/leases/{id}',
     operationId: 'revokeLease',
     summary: 'Revoke a lease and delete its keys',
+    description: 'A TTL lease is refused with 400, because it may also hold the keys of other callers.',
     parameters: idParameters,
     headers: ['Kvorum-Guard'],
     responses: { 200: { description: 'The lease was revoked.', schema: writeResultSchema }, 404: notFoundResponse },
     async handle({ backend, callOptions, request, parameters }) {
-      const command = buildCommand({ kind: 'revokeLease', leaseId: parameters.id }, parseGuard(request.headers));
-      const { count: deleted, revision } = await backend.execute(command, callOptions);
+      const guard = parseGuard(request.headers);
+      const { count: deleted, revision } = await revokeOrdinaryLease(backend, parameters.id, callOptions, guard);
       return jsonReply({ deleted, revision }, revision);
     },
   }),

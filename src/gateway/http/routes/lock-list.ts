@@ -70,7 +70,7 @@ export const lockListRoute = defineRoute({
   operationId: 'listLocks',
   summary: 'List locks with their holders and waiters, oldest first',
   description:
-    'Without name, lists the readable locks among the first 1,000 keys of each lease that the caller may see. A page covers up to 200 leases, and a lock may be on several pages. A request reads about 10,000 keys or 8 MiB below the names of its locks.',
+    'Without name, lists the readable locks among the first 1,000 keys of each ordinary lease that the caller may see. A page covers up to 200 such leases, and a lock may be on several pages. A request reads about 10,000 keys or 8 MiB below the names of its locks.',
   parameters: {
     name: keySchema.optional().describe('Only this lock.'),
     after: integerSchema(0).optional().describe('The field `next` of the previous page.'),
@@ -98,7 +98,8 @@ async function findLockNames(
   { backend, callOptions }: RouteContext,
   after: LeaseId,
 ): Promise<{ names: Set<string>; next: LeaseId | null }> {
-  const { leases, more } = await backend.query({ kind: 'leases', after, limit: leasesMax }, callOptions);
+  const scanLimits = { leaseKind: 'ordinary' } as const;
+  const { leases, more } = await backend.query({ kind: 'leases', after, limit: leasesMax, scanLimits }, callOptions);
   const names = new Set<string>();
   for (const { leaseId, keyCount } of leases) {
     if (keyCount === 0) continue;

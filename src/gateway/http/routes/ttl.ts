@@ -45,7 +45,10 @@ export const ttlRoutes: readonly Route[] = [
     path,
     operationId: 'setTtl',
     summary: 'Set the TTL of a key, and keep its value',
-    parameters: { ...parameters, ttlMs: parameter.ttlMsSchema.describe('Deletes the key after at least this time.') },
+    parameters: {
+      ...parameters,
+      ttlMs: parameter.keyTtlMsSchema.describe('Deletes the key after at least this time.'),
+    },
     headers: ['If-Match', 'Kvorum-Guard'],
     responses: writeResponses,
     handle: (context) => setTtl(context, context.parameters.key, context.parameters.ttlMs),
