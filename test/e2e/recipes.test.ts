@@ -60,7 +60,8 @@ test('the services keep sessions, limit rates, follow flags, report an outage an
   const headers = { 'x-session': id };
   expect(await request('/session', { headers })).toEqual([200, login.body]);
   expect((await client.get(`sessions/${id}`))?.leaseId).toBeGreaterThan(0);
-  await client.setTtl(`sessions/${id}`, 600_000);
+  const aged = JSON.stringify({ data: { user: 'ada' }, expiresAtMs: Date.now() + 600_000 });
+  await client.put(`sessions/${id}`, aged, { ttlMs: 600_000 });
   expect(await request('/session', { headers })).toEqual([200, login.body]);
   expect((await client.getTtl(`sessions/${id}`))?.remainingMs).toBeGreaterThan(1_200_000);
   await request('/session', { method: 'DELETE', headers });
