@@ -59,6 +59,12 @@ export class HostLookup {
     }
   };
 
+  /** Whether connections to the host wait for a look-up, because no earlier addresses can stand in for it. */
+  isPending(host: string): boolean {
+    const name = this.entriesByHost.get(host);
+    return name?.waiters !== undefined && name.addresses === undefined;
+  }
+
   private startLookup(host: string, name: HostEntry, options: LookupOptions): void {
     const waiters: ResolveCallback[] = [];
     let isLate = false;
@@ -113,7 +119,7 @@ const { setTimeout, clearTimeout } = globalThis;
 const dns = (dnsModule as { default?: typeof dnsModule }).default ?? dnsModule;
 
 /** Shared by all nodes and clients of the process, like the thread pool. */
-export const lookupHost: HostLookup['lookup'] = new HostLookup({
+const sharedLookup = new HostLookup({
   // A replacement of `dns.lookup` may call back before it returns.
   resolve: (name, options, done) =>
     dns.lookup(name, { ...options, all: true }, (error, addresses) => queueMicrotask(() => done(error, addresses))),
@@ -122,4 +128,13 @@ export const lookupHost: HostLookup['lookup'] = new HostLookup({
     return () => clearTimeout(timer);
   },
   threadCount: () => Math.ceil(threadPoolSize() / 2),
-}).lookup;
+});
+
+export const lookupHost: HostLookup['lookup'] = sharedLookup.lookup;
+
+/** Names the look-up for which connections to `address` (host:port) are waiting, if there is one. */
+export function describePendingLookup(address: string): string | undefined {
+  // The address was dialed as part of a URL, whose host is in lower case.
+  const host = address.replace(/:\d+$/, '').toLowerCase();
+  return sharedLookup.isPending(host) ? `the DNS look-up of ${host} is still pending` : undefined;
+}

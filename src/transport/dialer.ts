@@ -10,7 +10,8 @@ import { WebSocket, type ClientOptions } from 'ws';
 import { assert } from '../base/assert.js';
 import { exponentialBackoffMs } from '../base/backoff.js';
 import type { Identity, NodeId } from '../base/env.js';
-import { lookupHost } from '../base/host-lookup.js';
+import { describePendingLookup, lookupHost } from '../base/host-lookup.js';
+import { describeSocketError, listSocketErrors } from '../base/socket-errors.js';
 import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../wire/masking.js';
 import type { TransportLimits } from './limits.js';
@@ -35,6 +36,9 @@ export interface DialerOptions {
 
 /** How much of an HTTP rejection's body is reported. */
 const rejectionBytesMax = 500;
+/** An outage is logged once it has lasted longer than a quick restart, and then at intervals. */
+const outageLogDelayMs = 2_000;
+const outageLogIntervalMs = 60_000;
 
 export class Dialer {
   readonly peerId: NodeId;
@@ -51,6 +55,7 @@ export class Dialer {
   private failureCount = 0;
   /** When the open link was opened, in monotonic milliseconds. */
   private openedAtMs: number | undefined;
+  private outageLogDueMs = performance.now() + outageLogDelayMs;
 
   constructor(options: DialerOptions) {
     this.peerId = options.peerId;
@@ -91,11 +96,19 @@ export class Dialer {
     if (this.isStopped || this.openedAtMs === undefined) return;
     if (performance.now() - this.openedAtMs >= this.limits.stableAfterMs) this.failureCount = 0;
     this.openedAtMs = undefined;
+    this.outageLogDueMs = performance.now() + outageLogDelayMs;
     // A replacement is already being dialed.
     if (this.connectingSocket !== undefined) return;
     clearTimeout(this.timer);
     if (this.failureCount++ === 0) this.connect();
     else this.scheduleRedial();
+  }
+
+  /** Returns whether a failed attempt should be logged now. If so, the next line is due after an interval. */
+  takeOutageLogPermit(): boolean {
+    if (performance.now() < this.outageLogDueMs) return false;
+    this.outageLogDueMs = performance.now() + outageLogIntervalMs;
+    return true;
   }
 
   private connect(): void {
@@ -112,7 +125,7 @@ export class Dialer {
     this.connectingSocket = attempt;
     this.timer = setTimeout(() => {
       attempt.terminate();
-      this.failAttempt(attempt, 'the connection attempt timed out');
+      this.failAttempt(attempt, describePendingLookup(this.address) ?? 'the connection attempt timed out');
     }, this.limits.dialTimeoutMs);
     let reason = 'the connection closed before it was established';
     let socket: Socket | undefined;
@@ -126,8 +139,12 @@ export class Dialer {
     attempt.on('error', (error: NodeJS.ErrnoException) => {
       // A system call error means that the peer is unreachable. Any other error comes from the remote
       // program.
-      isRejected = error.code === 'EPROTO' || (error.syscall === undefined && error.code !== 'ECONNRESET');
-      reason = error.code === 'EPROTO' ? 'the TLS handshake failed; check that both nodes use TLS' : error.message;
+      const isSystemError = listSocketErrors(error).some(({ syscall }) => syscall !== undefined);
+      isRejected = error.code === 'EPROTO' || (!isSystemError && error.code !== 'ECONNRESET');
+      reason =
+        error.code === 'EPROTO'
+          ? 'the TLS handshake failed; check that both nodes use TLS'
+          : describeSocketError(error);
     });
     attempt.on('unexpected-response', (_request, response) => {
       const end = (body: string): void => {

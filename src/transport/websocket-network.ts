@@ -326,7 +326,8 @@ export class WebSocketNetwork implements Network {
 
   private onDialFailed(dialer: Dialer, reason: string, isRejected: boolean): void {
     const { peerId, address } = dialer;
-    this.report({ kind: isRejected ? 'peerRefused' : 'peerUnreachable', peerId, address, reason });
+    if (isRejected) this.report({ kind: 'peerRefused', peerId, address, reason });
+    else if (dialer.takeOutageLogPermit()) this.report({ kind: 'peerUnreachable', peerId, address, reason });
     this.currentHandler().onPeerUnreachable(peerId);
   }
 

@@ -5,6 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { expect } from 'vitest';
 import { WebSocket, type ClientOptions } from 'ws';
 import type { LinkId, NetworkHandler, NodeId } from '../../src/base/env.js';
+import type { TransportEvent } from '../../src/transport/events.js';
 import type { HttpRoutes } from '../../src/transport/http.js';
 import type { TransportLimits } from '../../src/transport/limits.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
@@ -94,6 +95,7 @@ export interface NodeOptions {
   readonly limits?: Partial<TransportLimits>;
   readonly routes?: HttpRoutes;
   readonly tls?: TlsPolicy;
+  readonly report?: (event: TransportEvent) => void;
 }
 
 /** A listening network that `stopAll` stops. */
@@ -101,7 +103,7 @@ export async function startNode(options: NodeOptions = {}): Promise<TestNode> {
   const network = new WebSocketNetwork({
     host: options.host ?? '127.0.0.1',
     port: options.port ?? 0,
-    report: nothing,
+    report: options.report ?? nothing,
     routes: () => options.routes ?? {},
     tls: options.tls,
     ...(options.limits === undefined ? {} : { limits: options.limits }),

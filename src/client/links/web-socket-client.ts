@@ -8,6 +8,7 @@ import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
 import { lookupHost } from '../../base/host-lookup.js';
 import { errorCodeHeader } from '../../base/http.js';
+import { describeSocketError } from '../../base/socket-errors.js';
 import { wireLimits } from '../../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
@@ -225,8 +226,7 @@ function readRejection(
 }
 
 function describeError(error: NodeJS.ErrnoException): string {
-  const { message, code } = error;
-  return describeTlsError(error) ?? (message === '' ? (code ?? 'connection failed') : message);
+  return describeTlsError(error) ?? describeSocketError(error);
 }
 
 /** Describes why a dial failed. Servers that are not kvorum nodes fail in many different ways. */

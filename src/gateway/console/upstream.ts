@@ -5,7 +5,9 @@ import { once } from 'node:events';
 import { request as sendRequest, type IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { KvorumError } from '../../base/errors.js';
+import { lookupHost } from '../../base/host-lookup.js';
 import type { ApiRequest } from '../../base/http.js';
+import { describeSocketError } from '../../base/socket-errors.js';
 import {
   CredentialSource,
   readCredentials,
@@ -69,7 +71,7 @@ export class Upstream {
     for (const address of this.addressesToTry()) {
       const socket = await this.dial(address).catch((error: Error) => {
         this.markAddressFailed(address);
-        reasons.push(`${address}: ${error.message}`);
+        reasons.push(`${address}: ${describeSocketError(error)}`);
       });
       if (socket === undefined) continue;
       try {
@@ -101,7 +103,7 @@ export class Upstream {
     return new Promise((resolve, reject) => {
       const target = splitAddress(address);
       const secure = this.credentials && new TlsDial(this.credentials, true);
-      const plain = secure === undefined ? connect(target) : undefined;
+      const plain = secure === undefined ? connect({ ...target, lookup: lookupHost }) : undefined;
       const settle = (error: Error | null, socket?: Socket): void => {
         clearTimeout(timer);
         if (socket !== undefined) return resolve(socket);
