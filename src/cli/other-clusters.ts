@@ -4,6 +4,7 @@
 
 import { checkEndpoints } from '../client/arguments.js';
 import { KvorumError, type ClusterStatus } from '../client/index.js';
+import type { Deadline } from './deadline.js';
 import { acceptsConnections } from './reachability.js';
 import { withClient, type ClientFlags } from './terminal/options.js';
 
@@ -22,13 +23,17 @@ interface NodeProcess {
   readonly pid: number | undefined;
 }
 
-const timeoutMs = 1_000;
+const identifyMsMax = 1_000;
 
-export async function findOtherClusters(flags: ClientFlags, status: ClusterStatus): Promise<OtherCluster[]> {
+export async function findOtherClusters(
+  flags: ClientFlags,
+  status: ClusterStatus,
+  deadline: Deadline,
+): Promise<OtherCluster[]> {
   if (status.clusterId === undefined) return [];
   const reached = status.nodes.filter(({ reachable }) => reachable).map(({ address }) => address);
   const identifyAll = async (endpoints: readonly string[]): Promise<NodeProcess[]> =>
-    (await Promise.all(endpoints.map((endpoint) => identifyNodeProcess(flags, endpoint)))).flat();
+    (await Promise.all(endpoints.map((endpoint) => identifyNodeProcess(flags, endpoint, deadline)))).flat();
   const found = await identifyAll(flags.endpoints.filter((endpoint) => !reached.includes(toAddress(endpoint))));
   const others = found.filter(({ clusterId }) => clusterId !== status.clusterId);
   const own = found.filter(({ clusterId }) => clusterId === status.clusterId);
@@ -70,7 +75,8 @@ function toAddress(endpoint: string): string {
 }
 
 /** Returns nothing if no node responds at the endpoint. */
-async function identifyNodeProcess(flags: ClientFlags, endpoint: string): Promise<NodeProcess[]> {
+async function identifyNodeProcess(flags: ClientFlags, endpoint: string, deadline: Deadline): Promise<NodeProcess[]> {
+  const timeoutMs = Math.min(identifyMsMax, deadline.leftMs);
   const address = toAddress(endpoint);
   if (!(await acceptsConnections(address, timeoutMs))) return [];
   try {

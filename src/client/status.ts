@@ -4,48 +4,36 @@
 
 import { KvorumError } from '../base/errors.js';
 import type { NodeHealth, NodePlacement, NodeStatus } from '../wire/clients/status.js';
-import type { StatusResponse } from '../wire/clients/responses.js';
 import type { ClientEngine } from './engine/engine.js';
 import type { ClusterStatus, NodeReport } from './options.js';
-import type { EngineStatus } from './engine/requests.js';
 import { isFinalRejection } from './engine/failures.js';
 import { summarizeQuorum, type NodeHealthReport } from './quorum-summary.js';
-
-/** The time limit per node, even if the call's timeout is longer. */
-const nodeTimeoutMs = 2_000;
+import { StatusRound, type SendStatusRequest } from './status-round.js';
 
 export async function readStatus(
   engine: ClientEngine,
   timeoutMs: number,
-  send: (request: EngineStatus, timeoutMs: number) => Promise<StatusResponse>,
+  send: SendStatusRequest,
 ): Promise<ClusterStatus> {
   let denial: KvorumError | undefined;
   const views: NodeHealthReport[] = [];
-  const nodes = await Promise.all(
-    engine.nodes().map(async ({ nodeId, address }): Promise<NodeReport> => {
-      try {
-        const response = await fetchNodeStatus(engine, nodeId, address, (request) =>
-          send(request, Math.min(timeoutMs, nodeTimeoutMs)),
-        );
-        const { status, health, placement } = response;
-        if (health !== undefined) views.push({ status, health });
-        return {
-          id: status.nodeId,
-          address,
-          reachable: true,
-          ...toNodeReportFields(status),
-          ...capacityFields(health),
-          ...placementFields(placement),
-        };
-      } catch (error) {
-        if (!KvorumError.is(error)) throw error;
-        // An aborted call or a closed client says nothing about the node.
-        if (error.code === 'ABORTED' || error.code === 'CLOSED') throw error;
-        if (isFinalRejection(error)) denial = error;
-        return { id: nodeId ?? address, address, reachable: false, reason: error.message };
-      }
-    }),
-  );
+  const outcomes = await new StatusRound(engine, timeoutMs, send).run();
+  const nodes = outcomes.map(({ nodeId, address, result }): NodeReport => {
+    if (result instanceof KvorumError) {
+      if (isFinalRejection(result)) denial = result;
+      return { id: nodeId ?? address, address, reachable: false, reason: result.message };
+    }
+    const { status, health, placement } = result;
+    if (health !== undefined) views.push({ status, health });
+    return {
+      id: status.nodeId,
+      address,
+      reachable: true,
+      ...toNodeReportFields(status),
+      ...capacityFields(health),
+      ...placementFields(placement),
+    };
+  });
   if (denial !== undefined && nodes.every(({ reachable }) => !reachable)) throw denial;
   let term = 0;
   let leader: string | undefined;
@@ -64,27 +52,6 @@ export async function readStatus(
     nodes,
     ...summarizeQuorum(views, leader),
   };
-}
-
-/**
- * Requests a member's status. If the member's address may be unreachable from this client, a connected node
- * is also asked to fetch that status, and the first success is used.
- */
-async function fetchNodeStatus(
-  engine: ClientEngine,
-  nodeId: string | undefined,
-  address: string,
-  send: (request: EngineStatus) => Promise<StatusResponse>,
-): Promise<StatusResponse> {
-  const direct = send({ kind: 'status', endpoint: address });
-  const endpoint = nodeId === undefined ? undefined : engine.statusRelayFor(nodeId);
-  if (nodeId === undefined || endpoint === undefined) return direct;
-  const relayed = send({ kind: 'status', endpoint, nodeId });
-  return Promise.any([direct, relayed]).catch(() =>
-    // Both failed, so report the direct error. The exception is INVALID_ARGUMENT, which only means that this
-    // client does not dial members; the relayed error then describes the member.
-    direct.catch((error: unknown) => (KvorumError.is(error, 'INVALID_ARGUMENT') ? relayed : direct)),
-  );
 }
 
 function capacityFields(health: NodeHealth | undefined): Partial<NodeReport> {

@@ -27,7 +27,7 @@ const ticksPerSecond = 100;
 
 /** The nodes that run on this machine. */
 export async function findLocalProcesses(client: KvorumClient): Promise<NodeProcess[]> {
-  const { nodes } = await client.status({ timeoutMs: 5_000 });
+  const { nodes } = await client.status();
   return nodes.flatMap(({ id, pid, address }) =>
     pid !== undefined && /^(127\.|localhost:|\[::1\])/.test(address) ? [{ id, pid }] : [],
   );

@@ -6,7 +6,6 @@ import { Interruption, waitForAbort } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
 
 interface ConsoleFlags extends ClientFlags {
   readonly port?: number;
@@ -26,7 +25,7 @@ async function serveConsole(flags: ConsoleFlags): Promise<void> {
   const isSecure = (ca ?? cert ?? key) !== undefined || endpoints.some((one) => one.startsWith('wss://'));
   // Connect with the native client first: it reports wrong credentials better than a web page could, and it
   // finds the other members.
-  const { nodes } = await withClient(flags, (client) => readStatusOfAllMembers(client, flags.timeout));
+  const { nodes } = await withClient(flags, (client) => client.status({ timeoutMs: flags.timeout }));
   const reachable = nodes.filter((node) => node.reachable).map(({ address }) => address);
   const addresses = [...new Set([...endpoints, ...reachable].map((one) => one.replace(/^wss?:\/\//, '')))];
   if (reachable.length === 0)

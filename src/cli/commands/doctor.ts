@@ -8,6 +8,7 @@ import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
+import { Deadline } from '../deadline.js';
 import { findOtherClusters } from '../other-clusters.js';
 import { diagnose, diagnosisLines } from '../doctor/diagnosis.js';
 import type { HttpOptions } from '../doctor/node-http.js';
@@ -25,10 +26,12 @@ export function addDoctorCommand(program: Command): void {
 }
 
 async function runDoctor(flags: DoctorFlags): Promise<void> {
+  const deadline = new Deadline(flags.timeout);
   const observation = await withClient(flags, async (client) =>
-    observeCluster(client, await httpOptionsFromFlags(flags), flags.probe),
+    observeCluster(client, await httpOptionsFromFlags(flags), flags.probe, deadline),
   );
-  const diagnosis = diagnose({ ...observation, otherClusters: await findOtherClusters(flags, observation.status) });
+  const otherClusters = await findOtherClusters(flags, observation.status, deadline);
+  const diagnosis = diagnose({ ...observation, otherClusters });
   if (flags.json) await writeJson(diagnosis);
   else for (const line of diagnosisLines(diagnosis)) await writeLine(line);
   if (observation.nodes.every(({ reachable, isBootstrapping }) => !reachable && !isBootstrapping))

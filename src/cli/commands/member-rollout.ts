@@ -11,7 +11,7 @@ import { listMissingLinks } from '../member-links.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
+import { Deadline } from '../deadline.js';
 import { assessHealth } from './status.js';
 
 /** The default of `raft.diskHungMs`, after which the nodes themselves count a member as unavailable. */
@@ -42,13 +42,14 @@ async function runCheck(flags: RolloutFlags): Promise<void> {
 /** Returns the status that allows the rollout, or throws the reason against it. */
 export async function checkRollout(
   client: KvorumClient,
-  { timeout: timeoutMs, nodes }: Pick<RolloutFlags, 'timeout' | 'nodes'>,
+  { timeout, nodes }: Pick<RolloutFlags, 'timeout' | 'nodes'>,
 ): Promise<ClusterStatus> {
-  let status = await readStatusOfAllMembers(client, timeoutMs);
+  const deadline = new Deadline(timeout);
+  let status = await client.status({ timeoutMs: deadline.leftMs });
   let members: readonly ClusterMember[] = [];
   if (assessHealth(status).isServing) {
-    members = await client.members.listAfterProbe({ timeoutMs });
-    status = await readStatusOnceApplied(client, timeoutMs);
+    members = await client.members.listAfterProbe({ timeoutMs: deadline.leftMs });
+    status = await readStatusOnceApplied(client, deadline);
   }
   const refusal = findRolloutProblem(status, members, nodes);
   if (refusal !== undefined) throw refusal;
@@ -57,14 +58,14 @@ export async function checkRollout(
 
 /**
  * Reads the status until every available voter has applied what was committed at the first reading. A voter that
- * has not done so after half of the timeout counts as unavailable. A leader of release 0.3.0 does not test its
+ * has not done so after half of the time left counts as unavailable. A leader of release 0.3.0 does not test its
  * voters, so with such a leader their indexes are the only evidence that they work. It waits for missing links in
  * the same way, because a leader of release 0.4.0 does not know of them.
  */
-async function readStatusOnceApplied(client: KvorumClient, timeoutMs: number): Promise<ClusterStatus> {
-  let status = await client.status({ timeoutMs });
+async function readStatusOnceApplied(client: KvorumClient, deadline: Deadline): Promise<ClusterStatus> {
+  let status = await client.status({ timeoutMs: deadline.leftMs });
   const committedIndex = Math.max(...status.nodes.map(({ commitIndex = 0 }) => commitIndex));
-  const deadlineMs = performance.now() + Math.min(timeoutMs / 2, applyWaitMsMax);
+  const waitEndMs = performance.now() + Math.min(deadline.leftMs / 2, applyWaitMsMax);
   for (;;) {
     const { voters = [], unavailable = [], failuresTolerated = 0 } = status;
     const behind = status.nodes
@@ -72,7 +73,7 @@ async function readStatusOnceApplied(client: KvorumClient, timeoutMs: number): P
       .filter(({ id }) => !unavailable.includes(id));
     const missingLinks = listMissingLinks(status);
     if (behind.length === 0 && missingLinks.length === 0) return status;
-    if (performance.now() >= deadlineMs) {
+    if (performance.now() >= waitEndMs) {
       // The tolerance already leaves out the voters that are short of space.
       const lostCount = behind.filter((node) => !isShortOfSpace(node)).length;
       const behindIds = behind.map(({ id }) => id);
@@ -86,7 +87,7 @@ async function readStatusOnceApplied(client: KvorumClient, timeoutMs: number): P
       };
     }
     await sleep(pollIntervalMs);
-    status = await client.status({ timeoutMs });
+    status = await client.status({ timeoutMs: deadline.leftMs });
   }
 }
 

@@ -10,7 +10,6 @@ import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
 
 interface ScrubFlags extends ClientFlags {
   readonly node?: string;
@@ -25,12 +24,12 @@ export function addScrubCommand(program: Command): void {
 
 async function scrub(client: KvorumClient, flags: ScrubFlags): Promise<void> {
   const readNodes = async (): Promise<readonly NodeReport[]> =>
-    (await readStatusOfAllMembers(client, flags.timeout)).nodes;
+    (await client.status({ timeoutMs: flags.timeout })).nodes;
   const members = await readNodes();
-  for (const { id } of nodesToScrub(members, flags.node)) {
+  for (const [index, { id }] of nodesToScrub(members, flags.node).entries()) {
     // Check the nodes again, because the previous scrub may have taken hours. The cluster must still tolerate
     // the loss of this node.
-    const current = nodesToScrub(await readNodes(), flags.node).find((node) => node.id === id);
+    const current = nodesToScrub(index === 0 ? members : await readNodes(), flags.node).find((node) => node.id === id);
     if (current === undefined) continue;
     const problem = await scrubNode(client, current, flags);
     if (problem === undefined) continue;

@@ -9,14 +9,15 @@ import { addClientFlags, withClient, type ClientFlags } from '../terminal/option
 import { fitColumns, formatBytes, outputWidth, writeJson, writeLine } from '../terminal/output.js';
 import { formatRoundTrip, listMemberLinks } from '../member-links.js';
 import { describeOtherClusters, findOtherClusters, type OtherCluster } from '../other-clusters.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
+import { Deadline } from '../deadline.js';
 
 export function addStatusCommand(program: Command): void {
   addClientFlags(program.command('status'))
     .description('show every node, the voters and learners, and how many failures are tolerated')
     .action(async (flags: ClientFlags) => {
-      const status = await withClient(flags, (client) => readStatusOfAllMembers(client, flags.timeout));
-      const otherClusters = await findOtherClusters(flags, status);
+      const deadline = new Deadline(flags.timeout);
+      const status = await withClient(flags, (client) => client.status({ timeoutMs: deadline.leftMs }));
+      const otherClusters = await findOtherClusters(flags, status, deadline);
       if (flags.json) await writeJson({ ...statusToJson(status), ...(otherClusters.length > 0 && { otherClusters }) });
       else for (const line of statusLines(status)) await writeLine(line);
       const finding = findClusterProblem(status, otherClusters);

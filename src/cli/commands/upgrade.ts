@@ -7,7 +7,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { fitColumns, outputWidth, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { promptLine } from '../terminal/prompt.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
+import { Deadline } from '../deadline.js';
 
 interface UpgradeFlags extends ClientFlags {
   readonly yes?: boolean;
@@ -26,7 +26,10 @@ export function addUpgradeCommand(program: Command): void {
 type UpgradeClient = Parameters<Parameters<typeof withClient>[1]>[0];
 
 async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void> {
-  const status = await readStatusOfAllMembers(client, flags.timeout);
+  const deadline = new Deadline(flags.timeout);
+  const status = await client.status({ timeoutMs: deadline.leftMs });
+  // The wait for the confirmation does not count.
+  const timeoutMs = deadline.leftMs;
   const plan = planUpgrade(status);
   if (!flags.json) for (const line of formatLevelTableLines(status)) await writeLine(line);
   if (plan.kind === 'nothing') {
@@ -40,7 +43,7 @@ async function upgrade(client: UpgradeClient, flags: UpgradeFlags): Promise<void
     printMessage('nothing was changed');
     return;
   }
-  const formatLevel = await client.raiseFormat(plan.to, { timeoutMs: flags.timeout });
+  const formatLevel = await client.raiseFormat(plan.to, { timeoutMs });
   if (flags.json) await writeJson({ formatLevel, raised: true });
   else await writeLine(`the cluster is at format level ${formatLevel}`);
 }
@@ -55,11 +58,12 @@ export type UpgradePlan =
  * is then unknown.
  */
 export function planUpgrade({ nodes, leader }: ClusterStatus): UpgradePlan {
-  const unreachable = nodes.filter((node) => !node.reachable).map((node) => node.id);
+  const unreachable = nodes.filter((node) => !node.reachable);
   if (unreachable.length > 0) {
+    const reasons = unreachable.flatMap(({ reason }) => (reason === undefined ? [] : [` (${reason})`]));
     throw new KvorumError(
       'UNAVAILABLE',
-      `no response from ${unreachable.join(', ')}: every node must be running for an upgrade; start it`,
+      `no response from ${unreachable.map(({ id }) => id).join(', ')}: every node must be running for an upgrade; start it${reasons.join('')}`,
     );
   }
   const leading = nodes.find((node) => node.id === leader);

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KvorumError, type ClusterStatus, type KvorumClient, type NodeReport } from '../../client/index.js';
 import type { OtherCluster } from '../other-clusters.js';
-import { readStatusOfAllMembers } from '../whole-status.js';
+import type { Deadline } from '../deadline.js';
 import { estimateClockOffset, type ClockOffset, type DateSample } from './clock-offset.js';
 import { NodeHttpClient, type HttpOptions } from './node-http.js';
 import { MetricSamples } from './samples.js';
@@ -46,11 +46,12 @@ const nonexistentLeaseId = Number.MAX_SAFE_INTEGER;
 
 export async function observeCluster(
   client: KvorumClient,
-  options: HttpOptions,
+  httpOptions: HttpOptions,
   mayProbe: boolean,
+  deadline: Deadline,
 ): Promise<ClusterObservation> {
-  const { timeoutMs } = options;
-  const status = await readStatusOfAllMembers(client, timeoutMs);
+  const status = await client.status({ timeoutMs: deadline.leftMs });
+  const options = { ...httpOptions, timeoutMs: deadline.leftMs };
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
     return { status, nodes, voters: await fetchVoters(client, status), writeProbe: { writeCount: 0 } };

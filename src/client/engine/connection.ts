@@ -526,7 +526,8 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   private onDialTimer(): void {
+    const { dialTimeoutMs: timeoutMs } = this.context.limits;
     if (this.state === 'down') this.dial();
-    else this.fail(new KvorumError('UNAVAILABLE', `no response within ${this.context.limits.dialTimeoutMs} ms`));
+    else this.fail(new KvorumError('UNAVAILABLE', `no response within ${timeoutMs} ms`, { details: { timeoutMs } }));
   }
 }

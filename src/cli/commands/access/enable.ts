@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvorumClient } from '../../../client/index.js';
+import { Deadline } from '../../deadline.js';
 import { withClient } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import type { AccessChangeFlags } from './shared.js';
@@ -12,9 +13,10 @@ const applyTimeoutMs = 3_000;
 const pollMs = 50;
 
 export async function runEnable(flags: AccessChangeFlags): Promise<void> {
+  const deadline = new Deadline(flags.timeout);
   const { version, pendingMembers } = await withClient(flags, async (client) => {
     const enabled = await client.access.enable({ ifVersion: flags.ifVersion });
-    return { ...enabled, pendingMembers: await findLaggingMembers(client) };
+    return { ...enabled, pendingMembers: await findLaggingMembers(client, deadline) };
   });
   await (flags.json ? writeJson({ version, pendingMembers }) : writeLine(`access control is on (version ${version})`));
   if (pendingMembers.length === 0) return;
@@ -24,12 +26,12 @@ export async function runEnable(flags: AccessChangeFlags): Promise<void> {
 }
 
 /** The members that do not report, within `applyTimeoutMs`, that they have applied every write completed so far. */
-async function findLaggingMembers(client: KvorumClient): Promise<string[]> {
-  const endMs = performance.now() + applyTimeoutMs;
+async function findLaggingMembers(client: KvorumClient, deadline: Deadline): Promise<string[]> {
+  const endMs = performance.now() + Math.min(applyTimeoutMs, deadline.leftMs);
   const confirmed = new Set<string>();
   let targetIndex: number | undefined;
   for (;;) {
-    const { nodes, leader } = await client.status({ timeoutMs: applyTimeoutMs });
+    const { nodes, leader } = await client.status({ timeoutMs: deadline.leftMs });
     // The node that responded to the change has applied it, so the highest index of all includes the change.
     if (leader !== undefined) targetIndex ??= Math.max(...nodes.map(({ commitIndex = 0 }) => commitIndex));
     for (const { id, appliedIndex = -1 } of nodes) if (appliedIndex >= (targetIndex ?? Infinity)) confirmed.add(id);
