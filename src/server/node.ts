@@ -25,6 +25,7 @@ import type { UserCountLimiter } from './access/user-limits.js';
 import { WriteWaits } from './api/write-waits.js';
 import { EventCounts } from './observability/event-counts.js';
 import type { LocalHealth } from './observability/health.js';
+import { RecentElections } from './observability/recent-elections.js';
 import type { ServerEnv } from './events.js';
 import { errorResponse, type Caller, type Principal } from './api/caller.js';
 import { ClientConnections, type ClientLinks } from './api/client-connections.js';
@@ -43,6 +44,7 @@ import { findBootstrapRecord, findOpenStore, type RunningState } from './lifecyc
 import { bytesMaxByPart, type MemoryBudgetPart } from './config/memory-budget.js';
 import type { NodeConfig } from './config/node-config.js';
 import { PeerDialer } from './peers/dialing.js';
+import { FirstReadiness } from './peers/first-readiness.js';
 import { Peers } from './peers/peers.js';
 import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
@@ -112,6 +114,7 @@ export class ServerNode {
   readonly networkHandler: NetworkHandler;
   /** Event counters for metrics. */
   readonly eventCounts: EventCounts;
+  readonly recentElections: RecentElections;
   /**
    * For protocol adapters outside the node: authenticates tokens, and authorizes actions that are not
    * requests to the replica, such as reading metrics.
@@ -123,6 +126,7 @@ export class ServerNode {
   private readonly env: ServerEnv;
   private readonly peers: Peers;
   private readonly dialer: PeerDialer;
+  private readonly firstReadiness: FirstReadiness;
   private readonly dispatcher: RequestDispatcher;
   private readonly clients: ClientConnections;
   /**
@@ -149,6 +153,7 @@ export class ServerNode {
     const runGuarded = (run: () => void): void => this.runGuarded(run);
     const { env, nodeId, view, config } = options;
     this.eventCounts = options.events ?? new EventCounts();
+    this.recentElections = new RecentElections(env.clock);
     this.storageCalls = this.createStorageCalls();
     this.env = this.createGuardedEnv(runGuarded);
     const { network, report, timers } = this.env;
@@ -179,6 +184,7 @@ export class ServerNode {
       runGuarded,
     });
     this.peers = this.createPeers(scheduleFlush);
+    this.firstReadiness = new FirstReadiness(env.clock, this.peers);
     this.relay = this.createRelay(scheduleFlush);
     this.dialer = new PeerDialer(network, timers, view, this.peers, options.peerProxies);
     this.lifecycle = new Lifecycle({
@@ -259,15 +265,21 @@ export class ServerNode {
   }
 
   /**
-   * Checks whether this node can serve a linearizable read now. Calls `verdict` within an election timeout,
-   * with `undefined` or the reason why not.
+   * Checks whether this node can serve a linearizable read now and, after a start, whether the voters reach it.
+   * Calls `verdict` within an election timeout, with `undefined` or the reason why not.
    */
   checkReadiness(verdict: ReadinessCallback): void {
     const { replica } = this;
     if (this.phase !== 'started' || this.isDraining) verdict('the node is stopping');
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
     else if (this.hasStoppedServing) verdict(corruptStoreMessage);
-    else replica.readiness.check(verdict);
+    else replica.readiness.check((reason) => verdict(reason ?? this.checkFirstReadiness(replica)));
+  }
+
+  private checkFirstReadiness({ raft, availability }: Replica): string | undefined {
+    const { voters, outgoingVoters = [] } = raft.configuration;
+    const others = [...new Set([...voters, ...outgoingVoters])].filter((voter) => voter !== raft.nodeId);
+    return this.firstReadiness.check(others, (voter) => availability.isReportedDisconnected(voter));
   }
 
   /** See `ReadBarrier.await`. Without a replica, calls `onHalted` at once. The callbacks must not call the node. */
@@ -415,7 +427,11 @@ export class ServerNode {
   /** Opens the disk and joins the network. Errors arrive at `onStopped`. */
   start(): void {
     this.env.timers.defer(() => {
-      if (this.phase === 'started') this.lifecycle.open(() => this.dialer.updateDialedPeers());
+      if (this.phase !== 'started') return;
+      this.lifecycle.open(() => {
+        this.firstReadiness.start();
+        this.dialer.updateDialedPeers();
+      });
     });
   }
 
@@ -485,6 +501,7 @@ export class ServerNode {
    * changing state; that error is rethrown and closes the link. Any other error stops this node.
    */
   private receive(message: Message): void {
+    this.recentElections.onMessage(message);
     // Drop entries while a snapshot is being installed. The old log would reject them, and the leader would
     // send the same snapshot again.
     const { stateIfRunning } = this.lifecycle;
@@ -519,6 +536,7 @@ export class ServerNode {
   }
 
   private onPeerDown(peer: NodeId): void {
+    this.firstReadiness.onOutboundLinkLost(peer);
     const { stateIfRunning } = this.lifecycle;
     stateIfRunning?.installer.receiver.onLinkDown(peer);
     stateIfRunning?.replica.onPeerDown(peer);
@@ -576,6 +594,8 @@ export class ServerNode {
       disk: guardDisk(env.disk, runGuarded, this.storageCalls),
       report: (event) => {
         this.eventCounts.record(event);
+        if (event.kind === 'leaderChanged' && event.leaderId !== undefined)
+          this.recentElections.onLeaderKnown(event.term);
         env.report(event);
       },
     };
@@ -693,7 +713,10 @@ export class ServerNode {
   private createHandler(): NetworkHandler {
     return {
       onPeerDialed: (link, peer) => this.peers.onLinkDialed(link, peer),
-      onPeerUnreachable: (peer) => this.replica?.onPeerDown(peer),
+      onPeerUnreachable: (peer) => {
+        this.firstReadiness.onDialFailed(peer);
+        this.replica?.onPeerDown(peer);
+      },
       onPeerAccepted: (link) => {
         if (this.lifecycle.state.kind === 'opening') this.env.network.close(link, 'the node is still opening its data');
         else this.peers.onLinkAccepted(link);

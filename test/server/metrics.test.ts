@@ -49,7 +49,14 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     report: () => undefined,
     hungAfterMs: 5_000,
   });
-  const stats = { eventCounts: new EventCounts(), snapshotStats, memoryStats, storageCalls, applyLagMs: 0 };
+  const stats = {
+    recentElections: { count: 0 },
+    eventCounts: new EventCounts(),
+    snapshotStats,
+    memoryStats,
+    storageCalls,
+    applyLagMs: 0,
+  };
   const node = { ...stats, gatewayWriteWaits: { durations: new DurationHistogram() }, gauges, status, ...parts };
   return new Metrics({
     node: node as unknown as ServerNode,

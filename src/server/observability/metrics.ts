@@ -106,6 +106,13 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     sourceModule: 'raft',
     read: ({ node }) => node.eventCounts.leaderChangeCount,
   },
+  kvorum_raft_recent_elections: {
+    type: 'gauge',
+    help: 'Elections that this node has seen replace a leader in the last 15 minutes. A voter does not count leadership transfers.',
+    unit: '1',
+    sourceModule: 'raft',
+    read: ({ node }) => node.recentElections.count,
+  },
   kvorum_raft_election_timeout_seconds: {
     type: 'gauge',
     help: 'The setting `raft.electionTimeoutMsMin`.',

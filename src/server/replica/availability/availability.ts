@@ -79,6 +79,15 @@ export class Availability {
     return this.links.current;
   }
 
+  /** Whether another member reports that it has no link to the peer. */
+  isReportedDisconnected(peer: NodeId): boolean {
+    const { env, view } = this.context;
+    const nowMs = env.clock.nowMs();
+    return view.otherMembers.some(({ nodeId }) =>
+      this.reports.conditionOf(nodeId, nowMs).disconnectedPeers?.includes(peer),
+    );
+  }
+
   /** Whether the peer reports storage that is slow, and clearly slower than this member's. */
   isSlower(peer: NodeId, nowMs: Millis): boolean {
     const { stallMs, slowSyncMs = 0 } = this.reports.conditionOf(peer, nowMs);
