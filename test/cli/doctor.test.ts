@@ -84,6 +84,13 @@ const minuteAhead = { clockOffset: { minMs: 59_950, maxMs: 60_050 } };
 
 test.each<[string, Changes, RegExp[]]>([
   ['a healthy cluster', {}, []],
+  ['one election per voter, as in a rolling restart', { metrics: { kvorum_raft_recent_elections: 3 } }, []],
+  ['repeated elections', { metrics: { kvorum_raft_recent_elections: 4 } }, [/^warning elections .* 4 elections/]],
+  [
+    'transfers that a learner counts',
+    { metrics: { kvorum_raft_recent_elections: 9 }, rest: { voters: ['n2', 'n3', 'n4'] } },
+    [],
+  ],
   [
     'a disk that just became slow',
     { metrics: syncs(1e6 + 10, 1_002, 10) },
@@ -264,6 +271,12 @@ test.each([
   ['belongs to a cluster', 9, 4_358, false],
 ])('the metrics of a node that %s', (_name, level, dbBytes, expected) => {
   expect(isBootstrapping(samplesOf({ kvorum_format_level: level, kvorum_db_bytes: dbBytes }))).toBe(expected);
+});
+
+test('all advice on an unreachable member begins with the network', () => {
+  const { findings } = diagnose(observationWith({ last: down, status: { unavailable: ['n3'], failuresTolerated: 0 } }));
+  const advice = findings.filter(({ check }) => check !== 'backups').map((finding) => finding.advice);
+  expect(advice).toEqual([expect.stringMatching(/^Check the network/), expect.stringMatching(/^Check the network/)]);
 });
 
 test('a check without data is skipped, not passed', () => {

@@ -1,5 +1,5 @@
-// The `kvorum doctor` checks of the cluster as a whole: its members, failure tolerance and versions, and the
-// nodes' own warnings.
+// The `kvorum doctor` checks of the cluster as a whole: its members, failure tolerance, elections and versions,
+// and the nodes' own warnings.
 
 import { describeLink } from '../../base/failure-tolerance.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
@@ -79,9 +79,12 @@ function memberProblems(observation: ClusterObservation, node: NodeObservation):
       ];
     if (observation.nodes.every((other) => !other.reachable))
       return [
-        criticalProblem(`no response: ${reason}`, 'Check --endpoints and the TLS options, and that the node runs.'),
+        criticalProblem(
+          `no response: ${reason}`,
+          'Check the network and DNS, --endpoints and the TLS options, and that the node runs.',
+        ),
       ];
-    const advice = `Read its log and start it again. If its machine or disk is lost, start a new node with --join and --replace ${id}.`;
+    const advice = `Check the network between it and the other members: firewalls, routes and DNS for ${address}. If it has stopped, read its log and start it again. Only if its machine or disk is lost, start a new node with --join and --replace ${id}.`;
     return [warningProblem(`the member is down or unreachable: ${reason}`, advice)];
   }
   const problems: Problem[] = [];
@@ -111,7 +114,7 @@ export function checkFailureTolerance(observation: ClusterObservation): CheckRes
   const tolerated = status.failuresTolerated ?? Math.max(0, spare);
   const available = `${voters.length - missing.length} of ${voters.length} voters available`;
   const shortOfSpace = voters.filter((id) => nodes.some((node) => node.id === id && isShortOfSpace(node)));
-  const restore = `Restart or replace ${missing.join(', ')}`;
+  const restore = `Check the network to ${missing.join(', ')}. Restart a member that has stopped, or replace one that is lost`;
   const problems: Problem[] = [];
   if (spare < 0) {
     const advice = `${restore}. If a majority is lost for good, run kvorum backup save --data-dir on a survivor and restore that backup.`;
@@ -122,7 +125,7 @@ export function checkFailureTolerance(observation: ClusterObservation): CheckRes
     );
   } else if (tolerated === 0 && voters.length > 2 && missing.length > 0) {
     problems.push(
-      criticalProblem(`one more failure stops the cluster: ${available}`, `${restore} before any other maintenance.`),
+      criticalProblem(`one more failure stops the cluster: ${available}`, `${restore}, before any other maintenance.`),
     );
   } else if (tolerated === 0 && voters.length > 2 && shortOfSpace.length > 0) {
     const message = `the cluster tolerates no failure, because ${shortOfSpace.join(', ')} may run out of space`;
@@ -145,6 +148,22 @@ export function checkFailureTolerance(observation: ClusterObservation): CheckRes
     );
   }
   return { summary: `${available}, failures tolerated: ${tolerated}`, problems };
+}
+
+export function checkElections({ nodes, voters }: ClusterObservation): CheckResult {
+  // A learner cannot distinguish an election from a transfer.
+  const counts = nodes
+    .filter(({ id }) => voters.includes(id))
+    .flatMap(({ metrics }) => metrics?.value('kvorum_raft_recent_elections') ?? []);
+  if (counts.length === 0) return { summary: undefined, problems: [] };
+  const count = Math.max(...counts);
+  const summary = `${count} unplanned in the last 15 minutes`;
+  // Even a rolling restart that kills each node costs at most one election per voter.
+  if (count <= Math.max(3, voters.length)) return { summary, problems: [] };
+  const message = `the cluster keeps losing its leader: ${count} elections in the last 15 minutes`;
+  const advice =
+    'Check the network between the members for outages and packet loss, and their logs for peerUnreachable. Then look for nodes that crash, slow disks and a lack of CPU time.';
+  return { summary, problems: [warningProblem(message, advice)] };
 }
 
 export function checkVersions({ nodes }: ClusterObservation): CheckResult {

@@ -3,7 +3,7 @@
 
 import { escapeControls } from '../../base/escapes.js';
 import { colorize, type Color } from '../terminal/output.js';
-import { checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
+import { checkElections, checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
 import { checkCertificates, checkClocks } from './network-checks.js';
 import { checkRoundTrips } from './round-trip-check.js';
 import type { ClusterObservation } from './observation.js';
@@ -13,6 +13,7 @@ import type { CheckResult, Problem } from './results.js';
 const checkByName: Readonly<Record<string, (observation: ClusterObservation) => CheckResult>> = {
   members: checkMembers,
   'failure-tolerance': checkFailureTolerance,
+  elections: checkElections,
   fsync: checkFsync,
   'disk-space': checkDiskSpace,
   'file-limits': checkFileLimits,
