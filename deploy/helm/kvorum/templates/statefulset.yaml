@@ -98,6 +98,12 @@ spec:
               containerPort: {{ int .Values.ports.api }}
             - name: health
               containerPort: {{ int .Values.ports.health }}
+          # The Service sends new connections to a terminating pod until every kube-proxy has dropped it.
+          # The built-in sleep action would need Kubernetes 1.30.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sleep, '5']
           startupProbe:
             httpGet: { path: /livez, port: health }
             periodSeconds: 2
