@@ -2,6 +2,8 @@
 
 import { readFileSync, readdirSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import type { NodeEvent } from '../../src/server/events.js';
+import { logMessageFor, nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { brokenLinksOf, linksOf } from './links.js';
 import { root } from './markdown.js';
 
@@ -19,6 +21,17 @@ test('every link leads to a file and a heading that exist', () => {
 test('the index lists every page', () => {
   const listed = new Set(['docs/README.md', ...linksOf(root, 'docs/README.md').map(({ path }) => path)]);
   expect(pagesIn('docs').filter((page) => !listed.has(page))).toEqual([]);
+});
+
+test('every log event that the manual names appears at the default log level', () => {
+  const hidden = nodeEventKinds.filter((kind) => logMessageFor({ kind } as NodeEvent).level === 'debug');
+  const mentions = pagesIn('docs')
+    .filter((page) => page !== 'docs/reference/log-events.md')
+    .flatMap((page) => {
+      const text = readFileSync(`${root}/${page}`, 'utf8');
+      return hidden.filter((kind) => text.includes(kind)).map((kind) => `${page}: ${kind}`);
+    });
+  expect(mentions).toEqual([]);
 });
 
 test.each([

@@ -504,7 +504,11 @@ const logMessages = {
     text: ({ message }) => `client connection closed: ${message}`,
     fields: ({ link, code }) => ({ link, code }),
   },
-  peerUnreachable: { level: 'debug', text: () => 'peer cannot be reached' },
+  peerUnreachable: {
+    level: 'warn',
+    text: ({ peerId, address, reason }) => `cannot reach node ${peerId} at ${address}: ${reason}`,
+    rateLimitKey: ({ peerId }) => peerId,
+  },
   linkGone: { level: 'debug', text: () => 'link closed' },
   peerRefused: {
     level: 'warn',
