@@ -144,6 +144,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
       'src/base/failure-tolerance.ts',
       'src/base/progress-meter.ts',
       'src/base/host-lookup.ts',
+      'src/base/socket-errors.ts',
       'src/base/http.ts',
       'src/base/json.ts',
       'src/base/platform.ts',

@@ -3,6 +3,7 @@
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { connect } from 'node:tls';
+import { describeSocketError } from '../../base/socket-errors.js';
 import { KvorumError } from '../../client/index.js';
 import { buildChain, buildPeerChain, type CertificateChain, type PeerCertificates } from '../../certificates/chain.js';
 import { readPeerCertificates } from '../../certificates/peer-certificates.js';
@@ -81,7 +82,7 @@ export async function fetchCertificate(address: string, directory: string, nowMs
       resolve(shown);
     });
     socket.once('timeout', () => fail('the connection timed out'));
-    socket.on('error', ({ message }) => fail(message));
+    socket.on('error', (error: Error) => fail(describeSocketError(error)));
   });
   return buildReport(address, buildPeerChain(peer, readTrustedCas(directory)), nowMs);
 }

@@ -3,6 +3,8 @@
 
 import { Agent, get, type IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
+import { lookupHost } from '../../base/host-lookup.js';
+import { describeSocketError } from '../../base/socket-errors.js';
 import { TlsDial } from '../../client/links/tls.js';
 import type { CredentialSource } from '../../client/links/tls-credentials.js';
 
@@ -62,7 +64,9 @@ export class NodeHttpClient {
     });
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     const response = new Promise<IncomingMessage>((resolve, reject) => {
-      get(`${this.url}${path}`, { agent: this.agent, headers }, resolve).on('error', reject);
+      get(`${this.url}${path}`, { agent: this.agent, headers, lookup: lookupHost }, resolve).on('error', (cause) =>
+        reject(new Error(describeSocketError(cause), { cause })),
+      );
     });
     try {
       return await Promise.race([response.then(readResponse), timeout]);

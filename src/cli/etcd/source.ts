@@ -9,6 +9,7 @@ import {
   type SecureClientSessionOptions,
 } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { describeSocketError } from '../../base/socket-errors.js';
 import { KvorumError } from '../../client/index.js';
 import { EtcdError, grpcCodes, type GrpcCode } from '../../gateway/etcd/errors.js';
 import { encodeFrame, FrameReader } from '../../gateway/etcd/grpc/framing.js';
@@ -103,7 +104,7 @@ export class EtcdSource {
         this.options.signal.throwIfAborted();
         if (error instanceof EtcdError && nonRetryableCodes.includes(error.code)) throw toKvorumError(error);
         const { message, cause } = error as Error;
-        failures.push(`${this.origins[0]}: ${cause instanceof Error ? cause.message : message}`);
+        failures.push(`${this.origins[0]}: ${cause instanceof Error ? describeSocketError(cause) : message}`);
         this.close();
         this.origins.push(...this.origins.splice(0, 1));
       }
