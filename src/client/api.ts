@@ -717,6 +717,7 @@ export interface Cluster {
   /**
    * Queries all members in parallel for their status. Unreachable members are listed too. Fails only with
    * INVALID_ARGUMENT, ABORTED or CLOSED, or with DENIED if no node responds and this client is denied access.
+   * A silent member gets about 2 s, or the whole timeout while too few nodes have responded to show a quorum.
    *
    * @example
    * ```ts
