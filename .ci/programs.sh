@@ -53,6 +53,14 @@ install_chromium() {
   fi
 }
 
+install_kubernetes() { conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4; }
+
+# Everything for a Kubernetes node that runs pods.
+install_kubelet() {
+  apt_install etcd:etcd-server openssl:openssl containerd:containerd containernetworking-plugins &&
+    install_kubernetes && conda_install kubelet kubernetes-node=1.34 coredns
+}
+
 # The programs of the e2e and integration tiers.
 install_programs() {
   apt_install etcd:etcd-server etcdctl:etcd-client nginx:nginx-light curl:curl python3:python3 openssl:openssl \
@@ -60,7 +68,7 @@ install_programs() {
     # Debian 12 has promtool in the package prometheus, and later distributions have a separate package.
     apt_install promtool:promtool &&
     install_chromium &&
-    conda_install kubernetes kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4 &&
+    install_kubernetes &&
     conda_install rclone rclone=1.73 &&
     npm install --silent --no-save --prefix "$programs/bun" "@oven/bun-linux-$(uname -m | sed 's/x86_64/x64/')@1"
 }

@@ -105,6 +105,7 @@ test.each([
   ['toolchains', ['test/toolchains/run.ts', 'test/toolchains/runtimes.ts']],
   ['compose', ['test/deploy/compose']],
   ['systemd', ['test/deploy/systemd']],
+  ['kubernetes', ['test/deploy/kubernetes']],
 ])('the stage %s declares every page that its tests name', (stage, files) => {
   expect(files).not.toEqual([]);
   const declared = String(shell(`source .ci/inputs.sh && pages_of ${stage}`));
