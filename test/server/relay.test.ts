@@ -66,7 +66,7 @@ class Pair {
       formatSupport: currentFormatSupport,
       callers: { handleRequest: (caller, frame) => this.served.push({ caller, frame }), release: () => undefined },
       leaderId: () => 'l',
-      leaderTimeMs: () => undefined,
+      leaderTimeMs: () => 900,
       onDrained: () => undefined,
       scheduleFlush: () => timers.defer(() => relay.flush()),
     });
@@ -213,4 +213,15 @@ test("a backlog stays in the relay, where renewals and another caller's write ov
   pair.follower.onLinkLost('l');
   const unknown = pair.responses.filter((response) => response.kind === 'error' && response.outcome === 'unknown');
   expect([unknown.length, pair.responses.length]).toEqual([pair.served.length - 1, 12]);
+});
+
+test('the cluster time arrives over a link that takes seconds', () => {
+  const pair = new Pair();
+  const times: (number | undefined)[] = [];
+  pair.isLinkFull = true;
+  pair.follower.fetchClusterTime(pair.caller(), (timeMs) => times.push(timeMs));
+  pair.world.run(4_000);
+  pair.isLinkFull = false;
+  pair.world.run(10);
+  expect(times).toEqual([900]);
 });

@@ -293,7 +293,9 @@ class BackupDownload implements Backup {
   }
 
   #checkIdleTimeout(): void {
-    const dueMs = (this.#stream?.slowTransferAtMs ?? -Infinity) + this.#request.idleTimeoutMs;
+    const streams = [this.#stream, ...this.#silentStreams];
+    const dueMs =
+      Math.max(...streams.map((stream) => stream?.slowTransferAtMs ?? -Infinity)) + this.#request.idleTimeoutMs;
     if (dueMs > this.#engine.nowMs()) this.#idleTimer.set(dueMs);
     else this.#end(this.#timeoutError());
   }
