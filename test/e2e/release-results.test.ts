@@ -102,6 +102,7 @@ test.each([
   ['package-managers', releaseFiles.filter((file) => file.includes('package-managers'))],
   ['mutants', mutants.flatMap((mutant) => mutant.test?.file ?? [])],
   ['endurance', ['test/endurance/run.ts']],
+  ['network', ['test/network/run.ts', 'test/network/run-condition.ts']],
   ['toolchains', ['test/toolchains/run.ts', 'test/toolchains/runtimes.ts']],
   ['compose', ['test/deploy/compose']],
   ['systemd', ['test/deploy/systemd']],
