@@ -1,10 +1,10 @@
 // The commands that work with history: history, diff, undo, revision-at and compact.
 
 import { InvalidArgumentError, type Command } from 'commander';
-import type { Change, Difference, Entry } from '../../client/index.js';
+import type { Change, Difference, Entry, UndoResult } from '../../client/index.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
 import { addClientFlags, integerParser, parseDuration, withClient, type ClientFlags } from '../terminal/options.js';
-import { entryToJson, writeJson, writeLine } from '../terminal/output.js';
+import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
 
 export function addHistoryCommands(program: Command): void {
@@ -78,12 +78,32 @@ function addUndoCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('undo')))
     .description('restore the keys that a revision changed to their previous state; fails if any was modified since')
     .argument('<revision>', 'the revision to undo', integerParser(1))
-    .action(async (revision: number, flags: ClientFlags & RangeFlags) => {
-      const options = { ...rangeFromFlags(flags), timeoutMs: flags.timeout };
+    .option(
+      '--skip-leased',
+      'leave a key absent if it had a lease, or a TTL that has run out, instead of making it permanent',
+    )
+    .action(async (revision: number, flags: ClientFlags & RangeFlags & { readonly skipLeased?: boolean }) => {
+      const options = { ...rangeFromFlags(flags), skipLeased: flags.skipLeased, timeoutMs: flags.timeout };
       const done = await withClient(flags, (client) => client.undo(revision, options));
       if (flags.json) await writeJson(done);
       else await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);
+      reportLeasedKeys(done);
     });
+}
+
+function reportLeasedKeys({ madePermanent, skipped }: UndoResult): void {
+  if (skipped.length > 0) printMessage(`skipped ${describeLeasedKeys(skipped)}`);
+  if (madePermanent.length === 0) return;
+  printMessage(`warning: restored as permanent ${describeLeasedKeys(madePermanent)}`);
+  printMessage(
+    'A lock or claim among them stays held. Delete these keys, or expire them with kvorum ttl --set. To leave such keys out, use undo with --skip-leased.',
+  );
+}
+
+/** Lists every key, because the command cannot be repeated to see the rest. */
+function describeLeasedKeys(keys: readonly string[]): string {
+  const names = keys.map((key) => escapeKey(Buffer.from(key))).join(', ');
+  return `${keys.length} ${keys.length === 1 ? 'key' : 'keys'} that had a lease or a TTL: ${names}`;
 }
 
 function addRevisionAtCommand(program: Command): void {

@@ -9,7 +9,7 @@ import {
   addClientFlags,
   integerParser,
   parseConsistency,
-  parseTtl,
+  parseKeyTtl,
   readStdin,
   durationOption,
   withClient,
@@ -61,11 +61,9 @@ function addPutCommand(program: Command): void {
     .option('--if-absent', 'only if the key does not exist')
     .option('--lease <id>', 'attach the key to this lease, which deletes it on expiry or revocation', parseLeaseId)
     .addOption(
-      durationOption(
-        '--ttl <time>',
-        'delete the key after this time, or up to 5% later',
-        '30s, from 1s to 30d',
-      ).argParser(parseTtl),
+      durationOption('--ttl <time>', 'delete the key after this time, or up to 5% later', '30s, up to 30d').argParser(
+        parseKeyTtl,
+      ),
     )
     .action(async (key: Uint8Array, value: string, flags: PutFlags) => {
       if (flags.ifAbsent && flags.ifRevision !== undefined) {

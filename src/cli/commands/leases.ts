@@ -2,7 +2,8 @@
 
 import type { Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { KvorumClient } from '../../client/index.js';
+import type { CallOptions, KvorumClient, LeaseReport } from '../../client/index.js';
+import { leaseTimes } from '../../client/leases/lease-times.js';
 import { escapeKey } from '../../base/escapes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, parseTtl, withClient, type ClientFlags } from '../terminal/options.js';
@@ -24,15 +25,30 @@ export const formatTtl = (timeMs: number): string => `${Math.ceil(timeMs / 1_000
 
 function addListCommand(lease: Command): void {
   addClientFlags(lease.command('list'))
-    .description('list the leases that you may use: ID, TTL, remaining time and number of keys, separated by tabs')
+    .description(
+      'list the leases that you may use: ID, TTL, remaining time, number of keys and, for a TTL lease, "ttl", separated by tabs',
+    )
     .action(async (flags: ClientFlags) => {
-      const leases = await withClient(flags, (client) => client.leases({ timeoutMs: flags.timeout }));
+      const leases = await withClient(flags, (client) => listLeases(client, { timeoutMs: flags.timeout }));
       for (const report of leases) {
-        const { id, ttlMs, remainingMs, keys } = report;
+        const { id, ttlMs, remainingMs, keys, holdsTtlKeys } = report;
+        const label = holdsTtlKeys ? ['ttl'] : [];
         if (flags.json) await writeJson(report);
-        else await writeLine([id, formatTtl(ttlMs), formatTtl(remainingMs), keys].join('\t'));
+        else await writeLine([id, formatTtl(ttlMs), formatTtl(remainingMs), keys, ...label].join('\t'));
       }
     });
+}
+
+async function listLeases(
+  client: KvorumClient,
+  options: CallOptions,
+): Promise<(LeaseReport & { readonly holdsTtlKeys?: true })[]> {
+  const leases = await client.leases(options);
+  const ttlLeaseIds = await client[leaseTimes]().selectTtlLeases(
+    leases.map(({ id }) => id),
+    options,
+  );
+  return leases.map((lease) => (ttlLeaseIds.has(lease.id) ? { ...lease, holdsTtlKeys: true } : lease));
 }
 
 function addGrantCommand(lease: Command): void {

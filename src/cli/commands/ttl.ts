@@ -8,7 +8,7 @@ import {
   addClientFlags,
   durationOption,
   integerParser,
-  parseTtl,
+  parseKeyTtl,
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
@@ -27,11 +27,9 @@ export function addTtlCommand(program: Command): void {
     .description('print the time left of a key, or change its TTL and keep its value')
     .argument('<key>', keyHelp, parseKey)
     .addOption(
-      durationOption(
-        '--set <time>',
-        'delete the key after this time, or up to 5% later',
-        '30s, from 1s to 30d',
-      ).argParser(parseTtl),
+      durationOption('--set <time>', 'delete the key after this time, or up to 5% later', '30s, up to 30d').argParser(
+        parseKeyTtl,
+      ),
     )
     .option('--remove', 'keep the key until it is deleted')
     .addOption(
@@ -50,8 +48,19 @@ export function addTtlCommand(program: Command): void {
 async function printTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
   const ttl = await withClient(flags, (client) => client.getTtl(key, { timeoutMs: flags.timeout }));
   if (ttl === undefined) return failForMissingKey(key, flags);
+  const format = process.stdout.isTTY ? formatTimeLeft : formatTtl;
   if (flags.json) await writeJson(ttl);
-  else await writeLine(ttl.remainingMs === null ? 'no TTL' : `expires in ${formatTtl(ttl.remainingMs)}`);
+  else await writeLine(ttl.remainingMs === null ? 'no TTL' : `expires in ${format(ttl.remainingMs)}`);
+}
+
+/** Formats a time in its two largest units, such as `6d 23h`. */
+export function formatTimeLeft(timeMs: number): string {
+  const seconds = Math.ceil(timeMs / 1_000);
+  const minutes = Math.floor(seconds / 60);
+  const hours = Math.floor(minutes / 60);
+  if (hours >= 24) return `${Math.floor(hours / 24)}d ${hours % 24}h`;
+  if (hours > 0) return `${hours}h ${minutes % 60}m`;
+  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
 }
 
 async function changeTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {

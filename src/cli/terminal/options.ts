@@ -192,13 +192,20 @@ export function parseTtl(text: string): number {
   );
 }
 
+/** Parses the TTL of a key. The client rounds it up to at least a second. */
+export function parseKeyTtl(text: string): number {
+  const milliseconds = parseMilliseconds(text, Math.ceil);
+  if (milliseconds > 0 && milliseconds <= storeLimits.leaseTtlMsMax) return milliseconds;
+  throw new InvalidArgumentError('It must be a duration above 0 and up to 30d, for example 15s, 5m or 12h.');
+}
+
 /** Returns NaN if the text is not a duration. */
-export function parseMilliseconds(text: string): number {
+export function parseMilliseconds(text: string, round = Math.round): number {
   const [, number, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
   if (number !== undefined && unit === undefined) {
     throw new InvalidArgumentError(`It needs a unit: ${number}s for seconds, ${number}ms for milliseconds.`);
   }
-  return Math.round(Number(number) * (msByUnit.get(unit ?? '') ?? Number.NaN));
+  return round(Number(number) * (msByUnit.get(unit ?? '') ?? Number.NaN));
 }
 
 /**
