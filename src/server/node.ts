@@ -470,6 +470,13 @@ export class ServerNode {
     this.onMembersChanged();
   }
 
+  /** For test clusters. Returns the index of the `AgeTtlLeasesCommand`, or `undefined` if it was not proposed. */
+  proposeTtlAging(byMs: number): number | undefined {
+    let index: number | undefined;
+    this.runGuarded(() => (index = this.replica?.expiryProposer.proposeTtlAging(byMs)));
+    return index;
+  }
+
   status(): NodeStatus {
     return this.lifecycle.status();
   }

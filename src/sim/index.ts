@@ -4,7 +4,7 @@
 
 export type { KvorumClient } from '../client/client.js';
 export { testCluster, type TestCluster } from './testing/test-cluster.js';
-export type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './testing/types.js';
+export type { NodeView, SkipOptions, TestClientOptions, TestClusterOptions, WaitOptions } from './testing/types.js';
 
 export { planOf, type PlanOptions } from './plan/generate.js';
 export type { Plan } from './plan/plan.js';

@@ -5,6 +5,7 @@ import { z } from 'zod';
 import type { Kvorum } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
 import { accessWorld, codeOf, readWrite } from '../access/world.js';
+import { lowerLeaseLimits } from '../kv/lease-limits.js';
 
 const minuteMs = 60_000;
 const ttlMs = 2 * minuteMs;
@@ -166,3 +167,134 @@ test.each([0, minuteMs])(
     expect(await restored.count()).toBe(0);
   },
 );
+
+test.each([false, true])('undo reports the keys that lose their lease, with skipLeased %s', async (skipLeased) => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const lease = await kv.lease({ ttlMs });
+  await kv.batch([
+    { put: 'claim', value: '', lease },
+    { put: 'códe', value: '', ttlMs: 1_000 },
+    { put: 'overwritten', value: '', lease },
+    { put: 'user', value: '' },
+    { put: 'voucher', value: '', ttlMs },
+  ]);
+  const deletes = ['claim', 'códe', 'user', 'voucher'].map((key) => ({ delete: key }));
+  const { revision } = await kv.batch([...deletes, { put: 'overwritten', value: 'new' }]);
+  await cluster.advance(2_000);
+  const leased = ['claim', 'códe', 'overwritten'];
+  const [madePermanent, skipped] = skipLeased ? [[], leased] : [leased, []];
+  expect(await kv.undo(revision, { skipLeased })).toMatchObject({ madePermanent, skipped });
+  expect(await minutesLeft(kv)).toEqual({
+    user: null,
+    voucher: 2,
+    ...Object.fromEntries(madePermanent.map((key) => [key, null])),
+  });
+});
+
+test('undo with skipLeased leaves a deleted key that its holder has created again', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const lease = await kv.lease({ ttlMs });
+  await kv.put('worker', 'old', { lease });
+  const { revision } = await kv.delete('worker');
+  await kv.put('worker', 'new', { lease });
+  expect(await kv.undo(revision, { skipLeased: true })).toMatchObject({ keys: 0, skipped: ['worker'] });
+  expect((await kv.get('worker'))?.text()).toBe('new');
+});
+
+test("a key's TTL is rounded up in every kind of write, but not that of a lease", async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  await kv.put('put', '', { ttlMs: 0.5 });
+  await kv.increment('increment', 1, { ttlMs: 999 });
+  await kv.update('update', () => '', { ttlMs: 1_000.5 });
+  await kv.batch([
+    { put: 'batch', value: '', ttlMs: 1 },
+    { put: 'setTtl', value: '' },
+  ]);
+  await kv.setTtl('setTtl', 2.5);
+  await cluster.advance(900);
+  expect(await kv.count()).toBe(5);
+  await cluster.advance(600);
+  expect(await kv.count()).toBe(0);
+  expect(await codeOf(kv.lease({ ttlMs: 999 }))).toBe('INVALID_ARGUMENT');
+});
+
+test('the owner of a TTL lease needs rights to its keys to list or delete them', async () => {
+  const { admin, user } = await accessWorld({ nodes: 1 });
+  const { kv } = await user('web', readWrite('c/'));
+  await kv.put('c/1', '', { ttlMs });
+  const { leaseId } = (await kv.get('c/1')) ?? expect.unreachable();
+  const codesWith = async (grant: { prefix: string; write?: boolean }) => {
+    await admin.access.putRole({ name: 'web', grants: [{ ...grant, read: true }] });
+    return [await codeOf(kv.leaseKeys(leaseId)), await codeOf(kv.revokeLease(leaseId))];
+  };
+  expect(await codesWith({ prefix: 'public/' })).toEqual(['DENIED', 'DENIED']);
+  expect(await codesWith({ prefix: 'c/' })).toEqual(['OK', 'DENIED']);
+  expect(await codesWith({ prefix: 'c/', write: true })).toEqual(['OK', 'OK']);
+});
+
+test.each([{ leasesMax: 4 }, { leaseTableBytesMax: 1_500 }])(
+  'one key is rewritten beyond the limit %o while nodes crash and are replaced',
+  async (limits) => {
+    lowerLeaseLimits(limits);
+    await using cluster = await testCluster();
+    const kv = cluster.client();
+    await kv.put('kept', '', { ttlMs: 600 * minuteMs });
+    for (let run = 0; run < 24; run++) {
+      // The client returns to leases that it remembers, and that have been evicted meanwhile.
+      await kv.batch([{ put: 'job', value: '', ttlMs: 2 ** (run % 8) * 10 * minuteMs }]);
+      if (run === 12) await cluster.replace('n1');
+      if (run % 5 > 0) continue;
+      const { leader } = cluster;
+      cluster.crash(leader);
+      cluster.restart(leader);
+    }
+    expect(await kv.count()).toBe(2);
+    expect((await kv.leases()).length).toBeLessThanOrEqual(5);
+  },
+);
+
+test('a transaction on a known lease evicts empty leases that fill the table', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  for (const factor of [8, 4, 2, 100]) await kv.put('a', '', { ttlMs: factor * ttlMs });
+  lowerLeaseLimits({ leaseTableBytesMax: 1_000 });
+  expect(await codeOf(kv.batch([{ put: 'b', value: '', ttlMs: 100 * ttlMs }]))).toBe('OK');
+});
+
+test('a transaction whose leases evict each other fails with LEASE_LIMIT', async () => {
+  lowerLeaseLimits({ leasesMax: 1 });
+  await using cluster = await testCluster({ nodes: 1 });
+  const steps = [1, 2].map((factor) => ({ put: `k${factor}`, value: '', ttlMs: factor * ttlMs }));
+  await expect(cluster.client().batch(steps)).rejects.toMatchObject({ code: 'LEASE_LIMIT', outcome: 'none' });
+});
+
+test('skip with expireTtls ages the existing TTLs once, on every node, and no lock', async () => {
+  await using cluster = await testCluster();
+  const kv = cluster.client();
+  const lock = await kv.lock('lock');
+  const weekMs = 7 * 86_400_000;
+  const keys = async () => (await kv.range({ prefix: 'v/' }).all()).map(({ keyText }) => keyText);
+  await kv.put('v/old', '', { ttlMs: weekMs });
+  await cluster.skip(2 * weekMs);
+  const { leader = '' } = cluster;
+  // The first attempt goes to a leader that cannot commit it.
+  cluster.partition(
+    [leader],
+    cluster.nodes.filter((node) => node !== leader),
+  );
+  await cluster.skip(0.6 * weekMs, { expireTtls: true });
+  cluster.crash(leader);
+  cluster.heal();
+  await kv.put('v/new', '', { ttlMs: weekMs });
+  expect(await keys()).toEqual(['v/new', 'v/old']);
+  await cluster.skip(0.6 * weekMs, { expireTtls: true });
+  expect(await keys()).toEqual(['v/new']);
+  cluster.restart(leader);
+  await cluster.advance(2_000);
+  const states = cluster.machines.map(({ node }) => node?.stateMachine?.leaseCount('ttl'));
+  expect(states).toEqual([1, 1, 1]);
+  expect(await codeOf(kv.put('guarded', '', { guard: lock }))).toBe('OK');
+});

@@ -59,7 +59,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic('Handle errors', 'KvorumError', /error|^Outcome$/i),
   ],
   'kvorum/testing': [
-    topic('Test a service', 'testCluster TestCluster', /^(Test|Wait|NodeView|KvorumClient)/),
+    topic('Test a service', 'testCluster TestCluster', /^(Test|Wait|Skip|NodeView|KvorumClient)/),
     topic(
       'Check a history',
       'checkLinearizability',

@@ -2,13 +2,13 @@
 // INVALID_ARGUMENT with the given value and what is allowed.
 
 import type { KvorumError } from '../../base/errors.js';
-import { copyOptions, describeArgument, invalidArgumentError } from '../../client/arguments.js';
+import { checkBooleanOption, copyOptions, describeArgument, invalidArgumentError } from '../../client/arguments.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { addedRoundTripMsMax } from '../../server/config/round-trips.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
 import type { Machine } from '../world/machine/machine.js';
-import type { TestClientOptions, TestClusterOptions } from './types.js';
+import type { SkipOptions, TestClientOptions, TestClusterOptions } from './types.js';
 
 export const clientsMax = 100;
 const seedMax = 0xffff_ffff;
@@ -119,6 +119,11 @@ export function checkDuration(ms: unknown): number {
 export function checkSkipMs(ms: unknown): number {
   if (typeof ms === 'number' && ms >= 0 && ms <= skipMsMax) return ms;
   throw invalidArgumentError(`skip takes 0 .. ${skipMsMax} ms (ten years), not ${describeArgument(ms)}`);
+}
+
+export function checkSkipOptions(options: SkipOptions): { readonly expireTtls: boolean } {
+  copyOptions(options, 'skip', ['expireTtls']);
+  return { expireTtls: checkBooleanOption(options.expireTtls, 'expireTtls') };
 }
 
 export function checkCondition(condition: unknown): void {

@@ -6,6 +6,7 @@ import { setWallClockEpoch } from '../../client/access/access.js';
 import { checkTimeout } from '../../client/arguments.js';
 import type { KvorumClient } from '../../client/client.js';
 import { defaultCallTimeoutMs, resolveLimits } from '../../client/engine/limits.js';
+import { discardTtlLeases } from '../../client/leases/ttl-keys.js';
 import type { Violation } from '../checkers/violations.js';
 import { createClientProcess } from '../world/client.js';
 import { wallStartMs } from '../world/scheduler.js';
@@ -15,12 +16,13 @@ import { ApplicationClocks } from './application-clocks.js';
 import { TestClientEngine, createTrackedClient, type ClientContext } from './client.js';
 import { violationError, compareReplicas, toNodeView } from './check.js';
 import * as check from './arguments.js';
-import type { NodeView, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
+import type { NodeView, SkipOptions, TestClientOptions, TestClusterOptions, WaitOptions } from './types.js';
 import { Membership } from './members.js';
 import { realWallMs } from './pacer.js';
 import { faultFreePlan } from './plan.js';
 import { hasSettled } from './readiness.js';
 import { disposedError, PendingCalls, VirtualTime } from './time.js';
+import { ageTtlLeases, hasExpiredDueLeases, type TtlAgingContext } from './ttl-aging.js';
 import { firstClientOrdinal, World } from '../run/world.js';
 import { defineInspectFields } from '../../client/printable.js';
 
@@ -373,6 +375,9 @@ export class TestCluster implements AsyncDisposable {
    * is still running. Tokens expire. Leases do not age, so sessions, locks and keys with a `ttlMs` remain, as do
    * history and pending calls. Use `advance` to expire those.
    *
+   * With `expireTtls`, keys with a `ttlMs` age too, and those that are due are deleted. A deadline is rounded up, so skip
+   * 5% more than the TTL. This needs a quorum, and rejects with TIMEOUT without one; the keys may then still age later.
+   *
    * @example
    * ```ts
    * import { testCluster } from 'kvorum/testing';
@@ -382,14 +387,17 @@ export class TestCluster implements AsyncDisposable {
    * await cluster.skip(3 * 86_400_000);
    * ```
    */
-  skip(ms: number): Promise<void> {
+  skip(ms: number, options: SkipOptions = {}): Promise<void> {
     return this.#pendingCalls.track(async () => {
       this.#assertOpen();
       const jumpMs = Math.ceil(check.checkSkipMs(ms));
+      const { expireTtls } = check.checkSkipOptions(options);
       await this.#time.wait(this.#deadlineUs(this.#settleAroundSkipMs));
       this.#recordAction(`skip ${jumpMs} ms`);
+      if (expireTtls) await ageTtlLeases(this.#ttlAgingContext(), jumpMs);
       this.#membership.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
+      if (expireTtls) await this.#waitFor(() => hasExpiredDueLeases(this.#findLeader()), {});
       await this.#time.wait(this.#deadlineUs(this.#settleAroundSkipMs));
     });
   }
@@ -481,6 +489,21 @@ export class TestCluster implements AsyncDisposable {
     if (this.#isViolationReported) return;
     const error = this.#takeViolationError();
     if (error !== undefined) throw error;
+  }
+
+  #findLeader(): Machine | undefined {
+    const { leader } = this;
+    return this.#world.machines.find(({ name }) => name === leader);
+  }
+
+  #ttlAgingContext(): TtlAgingContext {
+    return {
+      world: this.#world,
+      waitUntil: (condition) => this.#waitFor(condition, {}),
+      findLeader: () => this.#findLeader(),
+      // A new key would expire early on a lease that has aged.
+      onProposed: () => this.#clientByName.forEach((client) => client[discardTtlLeases]()),
+    };
   }
 
   async #waitFor<T>(condition: () => T | Promise<T>, { timeoutMs }: WaitOptions): Promise<Exclude<T, Falsy>> {

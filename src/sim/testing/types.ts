@@ -36,6 +36,12 @@ export interface TestClientOptions {
   readonly limits?: Partial<ClientLimits> | undefined;
 }
 
+/** Options of a test cluster's `skip`. */
+export interface SkipOptions {
+  /** Whether the skipped time also counts for keys with a TTL. Locks and other leases still do not age. Default false. */
+  readonly expireTtls?: boolean | undefined;
+}
+
 /** The time limit of a test cluster's waits. */
 export interface WaitOptions {
   /** Virtual milliseconds. 1 .. 2^31-1; default 10,000. */
