@@ -15,6 +15,7 @@ import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
 import { submitAbortable, checkSignalAcceptsListener } from './abort-signals.js';
 import { responseOrThrow, withCallContext, writeResultOrThrow } from './call-errors.js';
+import { rejectCallbacks } from './callbacks.js';
 import type { ClientClock } from './clock-types.js';
 import { createClientClock } from './clock.js';
 import { createValueFormat } from './collections/arguments.js';
@@ -783,3 +784,5 @@ export class KvorumClient implements Kvorum {
     return pending;
   }
 }
+
+rejectCallbacks(KvorumClient.prototype, ['watch', 'collection', 'leader', 'queue', 'range', 'on', 'off']);
