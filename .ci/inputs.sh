@@ -22,7 +22,7 @@ pages_of() {
     compose) echo docs/operations/containers.md ;;
     systemd) printf '%s\n' docs/operations/{deploy,membership,offsite}.md ;;
     kubernetes) echo docs/operations/kubernetes.md ;;
-    package-managers | toolchains) echo docs/getting-started/installation.md ;;
+    package-managers | toolchains) printf '%s\n' docs/getting-started/installation.md docs/guides/recipes.md ;;
     node-* | tarball) printf '%s\n' '*.md' docs ;;
   esac
 }

@@ -28,8 +28,10 @@ export function formatLoopbackPorts(accepted: SocketEndpoints): string | undefin
  * proxy in between. A loopback address alone does not prove this, because sidecars and port forwards also
  * listen on loopback. Such a proxy is detected because it connects to the node from a different port.
  */
-export function isDirectLoopback(dialed: SocketEndpoints | undefined, header: unknown): boolean {
-  return dialed !== undefined && isLoopback(dialed) && header === `${dialed.localPort} ${dialed.remotePort}`;
+export function isDirectLoopback(dialed: SocketEndpoints | null | undefined, header: unknown): boolean {
+  // Older versions of Bun do not expose the socket.
+  if (dialed === undefined || dialed === null) return false;
+  return isLoopback(dialed) && header === `${dialed.localPort} ${dialed.remotePort}`;
 }
 
 function isLoopback({ remoteAddress = '' }: SocketEndpoints): boolean {

@@ -148,6 +148,12 @@ test('docs/getting-started/installation.md has a row for each tested project', (
 });
 
 describe('an installed package', () => {
+  test("has no types that import zod's, which do not compile without esModuleInterop", () => {
+    const declarations = filesOf(join(installed, 'dist')).filter((path) => path.endsWith('.d.ts'));
+    expect(declarations).not.toEqual([]);
+    expect(declarations.filter((path) => /^import .* from 'zod'/m.test(readFileSync(path, 'utf8')))).toEqual([]);
+  });
+
   test('imports only declared dependencies', () => {
     const names = new Set(
       filesOf(join(installed, 'dist'))

@@ -1,6 +1,8 @@
 // Small sample projects, one per toolchain, with the settings that each needs. The table in
 // docs/getting-started/installation.md has one row for each name here.
 
+import { nextRoute } from '../e2e/recipe-sources.js';
+
 export interface Project {
   /** The name in the first column of that table. */
   readonly name: string;
@@ -18,7 +20,10 @@ const use = `
 async function main() {
   const endpoints = (process.env['KVORUM_ENDPOINTS'] ?? '').split(',');
   const cluster = await testCluster({ nodes: 3, seed: 1 });
-  for (const kv of [await connect({ endpoints }), cluster.client()]) {
+  const clients = [await connect({ endpoints, endpointsOnly: true }), cluster.client()];
+  const secureOptions = process.env['SECURE_OPTIONS'];
+  if (secureOptions !== undefined) clients.push(await connect(JSON.parse(secureOptions)));
+  for (const kv of clients) {
     await kv.put('large', new Uint8Array(100_000));
     await kv.put('stock', 'seven');
     const error = await kv.put('stock', 'eight', { ifAbsent: true }).catch((reason) => reason);
@@ -49,6 +54,25 @@ const typescript = (options: object): string =>
 const jestConfig = (options: object): string => `module.exports = ${JSON.stringify(options)};\n`;
 const transpiled = { isolatedModules: true, target: 'ES2022', types: ['node'] };
 const banner = "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);";
+
+/** Serves the build of Next.js, and requests its routes. */
+const nextServer = `
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import next from 'next';
+const app = next({});
+await app.prepare();
+const server = createServer(app.getRequestHandler()).listen(0, '127.0.0.1');
+await once(server, 'listening');
+const read = async (path) => (await fetch('http://127.0.0.1:' + server.address().port + path)).text();
+process.exit((await read('/check')) === 'it works' && (await read('/stock')) === 'seven' ? 0 : 1);
+`;
+/** Puts the package where pnpm does. */
+const pnpmLayout = `
+const path = '.pnpm/kvorum@1/node_modules/kvorum';
+fs.cpSync('../node_modules/kvorum', 'node_modules/' + path, { recursive: true });
+fs.symlinkSync(path, 'node_modules/kvorum');
+`;
 
 export const projects: readonly Project[] = [
   {
@@ -116,6 +140,19 @@ export const projects: readonly Project[] = [
     ],
   },
   {
+    name: 'Next.js',
+    files: {
+      'package.json': '{ "private": true }',
+      'app/stock/route.ts': nextRoute,
+      'app/check/route.js': `${imports}${use} export const GET = () => main().then(() => new Response('it works'));`,
+      'server.mjs': nextServer,
+    },
+    commands: ['--webpack', '--turbopack'].flatMap((bundler) => [
+      ['next', 'build', bundler],
+      ['node', 'server.mjs'],
+    ]),
+  },
+  {
     name: 'vitest',
     files: { 'service.test.ts': `import { test } from 'vitest';${jestTest}` },
     commands: [['vitest', 'run', '--root=.']],
@@ -127,7 +164,7 @@ export const projects: readonly Project[] = [
       'service.test.ts': `/** @jest-environment node */${jestTest}`,
       'jest.config.cjs': jestConfig({
         testEnvironment: 'jsdom',
-        transformIgnorePatterns: ['/node_modules/(?!kvorum/)'],
+        transformIgnorePatterns: ['/node_modules/(?![.]pnpm/)(?!kvorum/)'],
         transform: {
           '^.+\\.[jt]s$': [
             'ts-jest',
@@ -136,7 +173,7 @@ export const projects: readonly Project[] = [
         },
       }),
     },
-    commands: [['jest']],
+    commands: [['jest'], ['node', '--eval', pnpmLayout], ['jest']],
   },
   {
     name: 'jest, ES modules',

@@ -4,7 +4,7 @@
 //   npm run test:toolchains -- [part of a name]
 
 import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { projects, type Project } from './projects.js';
 import { finish, Workspace, type Outcome } from './workspace.js';
 
@@ -19,6 +19,10 @@ const tools = [
   'jest@30',
   'jest-environment-jsdom@30',
   'ts-jest@29',
+  'next@16',
+  'react@19',
+  'react-dom@19',
+  '@types/react@19',
 ];
 
 const part = process.argv[2] ?? '';
@@ -32,7 +36,7 @@ const workspace = new Workspace();
 const outcomes: Outcome[] = [];
 try {
   await workspace.install([await workspace.pack(), ...tools]);
-  await workspace.startCluster();
+  await workspace.startClusters();
   for (const project of chosen) outcomes.push(await workspace.attempt(project.name, () => runProject(project)));
 } finally {
   await finish(outcomes);
@@ -40,7 +44,9 @@ try {
 
 async function runProject(project: Project): Promise<void> {
   const directory = join(workspace.folder, `project-${projects.indexOf(project)}`);
-  mkdirSync(directory);
-  for (const [name, text] of Object.entries(project.files)) writeFileSync(join(directory, name), text);
+  for (const [name, text] of Object.entries(project.files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), text);
+  }
   for (const command of project.commands) await workspace.run(command, directory);
 }

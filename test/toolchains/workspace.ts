@@ -1,13 +1,22 @@
 // A temporary directory for installing and running programs from the npm registry, with a cluster for them to
 // use.
 
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { cleanUpAll, startCluster, temporaryDirectory } from '../e2e/processes.js';
+import { Prng } from '../../src/base/prng.js';
+import { Proxy } from '../../src/local/proxy.js';
+import {
+  cleanUpAll,
+  onCleanup,
+  startCluster,
+  startCommand,
+  temporaryDirectory,
+  untilPrints,
+} from '../e2e/processes.js';
+import { freePorts } from '../ports.js';
 
 export const repository = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -33,7 +42,13 @@ export class Workspace {
     writeFileSync(join(this.folder, 'package.json'), '{ "private": true }\n');
     await this.run(['npm', 'install', '--ignore-scripts', ...packages], this.folder);
     const path = [join(this.folder, 'node_modules', '.bin'), process.env['PATH']].join(delimiter);
-    this.environment = { ...process.env, PATH: path };
+    this.environment = {
+      ...process.env,
+      PATH: path,
+      NEXT_TELEMETRY_DISABLED: '1',
+      DENO_NO_UPDATE_CHECK: '1',
+      DO_NOT_TRACK: '1',
+    };
     const listed = JSON.parse(await this.run(['npm', 'ls', '--depth=0', '--json'], this.folder)) as {
       dependencies: Record<string, { version: string; extraneous?: boolean }>;
     };
@@ -50,10 +65,27 @@ export class Workspace {
     return join(this.folder, Object.values(packed)[0]?.filename ?? '');
   }
 
-  /** Starts three nodes. Programs run afterwards find them in KVORUM_ENDPOINTS. */
-  async startCluster(): Promise<void> {
+  /**
+   * Starts two clusters for the programs that run afterwards. KVORUM_ENDPOINTS has a proxy in front of three nodes, so that
+   * frames are masked as they are between hosts. SECURE_OPTIONS has the options of `connect` for a node with mTLS.
+   */
+  async startClusters(): Promise<void> {
     const { cluster } = await startCluster();
-    this.environment = { ...this.environment, KVORUM_ENDPOINTS: cluster.endpoints.join(',') };
+    const proxy = new Proxy({ host: '127.0.0.1', port: Number(cluster.endpoints[0]?.split(':')[1]) }, new Prng(1));
+    onCleanup(() => proxy.close());
+    const [port] = await freePorts(1);
+    const cwd = temporaryDirectory();
+    const dev = startCommand(['dev', '--tls', '--nodes', '1', '--port', String(port)], { cwd });
+    onCleanup(() => dev.child.kill('SIGTERM') && dev.result);
+    await untilPrints(dev, /Ctrl-C stops the cluster/);
+    const [ca, cert, key] = ['ca.crt', 'user-me.crt', 'user-me.key'].map((name) =>
+      join(cwd, '.kvorum/dev/certs', name),
+    );
+    this.environment = {
+      ...this.environment,
+      KVORUM_ENDPOINTS: `127.0.0.1:${await proxy.listen()}`,
+      SECURE_OPTIONS: JSON.stringify({ endpoints: [`127.0.0.1:${port}`], tls: { ca, cert, key } }),
+    };
   }
 
   /** Runs a program and returns its stdout. On failure, throws with all of its output. */
@@ -61,14 +93,6 @@ export class Workspace {
     const options = { cwd, env: this.environment, timeout: programMsMax, maxBuffer: 64 * 1_048_576 };
     const { stdout } = await execute(program, parts, options);
     return stdout;
-  }
-
-  /** Runs a program in the repository with its output visible, and with `folder` first on PATH. */
-  async show([program = '', ...parts]: readonly string[], directory: string): Promise<void> {
-    const path = [directory, process.env['PATH']].join(delimiter);
-    const options = { cwd: repository, env: { ...process.env, PATH: path }, stdio: 'inherit' } as const;
-    const [code] = (await once(spawn(join(directory, program), parts, options), 'close')) as [number | null];
-    if (code !== 0) throw new Error(`ended with ${code}`);
   }
 
   /** Runs `work` and records its outcome. */

@@ -95,7 +95,9 @@ export class WebSocketClient implements ClientNetwork {
       const isDirect = isDirectLoopback(response.socket, response.headers[loopbackHeaderName]);
       if (isDirect || dial?.isPeerKvorumNode === true) masks.disable();
       const onProgress = (): void => this.handler?.onProgress?.(link);
-      socket.once('open', () => observeTransfers(socket, response.socket, platform.nowMs, onProgress));
+      // Older versions of Bun do not expose the socket.
+      if (response.socket)
+        socket.once('open', () => observeTransfers(socket, response.socket, platform.nowMs, onProgress));
     });
     this.sockets.set(link, socket);
     this.liveSockets.add(socket);

@@ -16,6 +16,7 @@ export interface AuditConfig {
   readonly file?: string | undefined;
 }
 
+/** @internal */
 export const auditSchema = z.strictObject({
   level: z.enum(auditLevels).optional(),
   file: z

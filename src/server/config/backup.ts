@@ -35,6 +35,7 @@ function integerSchema(min: number, max: number): z.ZodType<number> {
   });
 }
 
+/** @internal */
 export const backupSchema = z.strictObject({
   directory: z
     .string()

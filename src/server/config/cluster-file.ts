@@ -103,7 +103,7 @@ const tlsSchema = z.strictObject({
   names: addressMapSchema.optional(),
 });
 
-/** The shape of the file. The manual's list of settings and the schema of the Helm chart are derived from it. */
+/** @internal The shape of the file. The manual's list of settings and the schema of the Helm chart are derived from it. */
 export const clusterFileSchema = z.strictObject({
   /** The cluster name used in its certificates. Required with `tls`. */
   name: z.string().refine(isValidIdentityName, `must be ${nameRuleText}`).optional(),
@@ -304,7 +304,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
  */
 const memoryLimitBytes = readCgroupMemoryLimit();
 
-/** Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
+/** @internal Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
 export function resolveNodeConfig(
   file: z.infer<typeof clusterFileSchema>,
   memoryBudgetBytes: number | undefined,

@@ -53,6 +53,7 @@ const advertisedAddressSchema = z
   .refine(canAnnounceAddress, `must be at most ${fieldLimits.addressLengthMax} ASCII characters`)
   .refine((text) => !isWildcardAddress(text), 'must be an address that clients can dial, not 0.0.0.0 or [::]');
 
+/** @internal */
 export const etcdSchema = z.strictObject({
   enabled: z.boolean().optional(),
   listen: z.string().refine(isAddressOrPort, addressRuleText).optional(),

@@ -22,6 +22,7 @@ function isOrigin(text: string): boolean {
   return !text.includes('*') && URL.canParse(text) && new URL(text).origin === text.toLowerCase();
 }
 
+/** @internal */
 export const httpSchema = z.strictObject({
   enabled: z.boolean().optional(),
   hosts: z

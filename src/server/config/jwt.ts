@@ -40,6 +40,7 @@ const userNameSchema = z
   .refine(isValidIdentityName, `must be a user name: ${nameRuleText}`)
   .refine((name) => name !== anonymousUser, `must not be ${anonymousUser}, the user of callers without credentials`);
 
+/** @internal */
 export const jwtSchema = z.strictObject({
   issuer: nonEmptyStringSchema,
   audience: nonEmptyStringSchema,
