@@ -3,21 +3,11 @@
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { readHistoryPage } from '../../src/kv/reading/history-page.js';
-import { subRevisionMax, versionKey, type HistoryPosition, type Version } from '../../src/kv/records/schema.js';
+import { subRevisionMax, versionKey, type HistoryPosition } from '../../src/kv/records/schema.js';
 import { encodeVersion } from '../../src/kv/records/version-record.js';
-import { hashRecord } from '../../src/kv/state-hash.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
-
-const value = Buffer.from('value');
-
-function creationAt({ revision, sub }: HistoryPosition): Version {
-  const key = `key/${sub}`;
-  const [hashHigh, hashLow] = hashRecord(key, value, revision, revision, 1, 0);
-  const links = { headLinks: [], skipLinks: [], previousRevision: 0, previousSub: 0, previousValueBytes: 0 };
-  const fields = { key, value, createRevision: revision, modRevision: revision, sub, version: 1, leaseId: 0 };
-  return { ...fields, ...links, deleted: false, valueBytes: value.length, hashHigh, hashLow, historyLength: 1 };
-}
+import { creationAt } from './versions.js';
 
 function storeWith(positions: readonly HistoryPosition[]): FakeStore {
   const store = new FakeStore();

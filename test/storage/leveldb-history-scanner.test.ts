@@ -6,11 +6,14 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { versionKey } from '../../src/kv/records/schema.js';
+import { readRevisions } from '../../src/kv/reading/revisions.js';
+import { versionKey, subRevisionMax } from '../../src/kv/records/schema.js';
+import { encodeVersion } from '../../src/kv/records/version-record.js';
 import type { StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store.js';
 import { HistoryScanner } from '../../src/storage/leveldb/history-scanner.js';
 import { HistoryTable } from '../../src/storage/leveldb/history-table.js';
 import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
+import { creationAt } from '../kv/versions.js';
 
 let directory: string;
 let store: LevelStore;
@@ -160,6 +163,36 @@ test('a scan is exact if a compaction replaces its tables in the middle of a pag
   expect(tables().filter((name) => oldTables.includes(name))).toEqual([]);
   vi.advanceTimersByTime(1_000);
   expect(await checkScan()).toBe(1);
+});
+
+test('a replay gets every revision through the scanner, across skipped revisions and a compaction', async () => {
+  const written = [...revisions(1, 1_500), ...revisions(5_000, 1_500)];
+  for (const half of [0, 1]) {
+    const puts = written
+      .filter((revision) => revision % 2 === half)
+      .map((revision): StoreOperation => ({
+        type: 'put',
+        key: versionKey(revision, 0),
+        value: encodeVersion(creationAt({ revision, sub: 0 })),
+      }));
+    await promisify(store.writeBatch.bind(store))(puts);
+    await restart();
+  }
+  const readPage = vi.spyOn(HistoryScanner.prototype, 'readPage');
+  vi.spyOn(HistoryTable.prototype, 'read').mockImplementationOnce(async function (this: HistoryTable, ...args) {
+    await store['databases'].history.compactRange(Buffer.from('V/'), Buffer.from('V0'));
+    return this.read(...args);
+  });
+  const source = { store, memtables: { reader: {} }, newestRevision: () => 6_499, prunedRevision: () => 0 } as never;
+  const replayed: number[] = [];
+  for (let revision = 0; revision < 6_499; vi.advanceTimersByTime(1_000)) {
+    const page = await promisify(readRevisions)(source, { revision, sub: subRevisionMax }, 6_499);
+    expect(page.versions.length).toBeLessThanOrEqual(512);
+    replayed.push(...page.versions.map(({ modRevision }) => modRevision));
+    revision = page.throughRevision;
+  }
+  expect(replayed).toEqual(written);
+  expect(readPage.mock.settledResults.filter(({ value }) => value !== undefined).length).toBeGreaterThan(4);
 });
 
 test('a corrupt key outside the scanned range is not skipped', async () => {

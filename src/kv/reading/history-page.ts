@@ -17,15 +17,19 @@ import type { ScanSource } from './scan.js';
 /** How the key of a revision's first record ends. */
 const firstSubBytes = '\0\0\0\0';
 
-/** Reads versions after `position`, through revision `through`. Only an empty page marks the end. */
+/**
+ * Reads versions after `position`, through revision `through`. Only an empty page marks the end. `isBulk` is faster, but each
+ * value then keeps its whole page in memory, so it does not suit a caller that collects a few versions from many pages.
+ */
 export function readHistoryPage(
   store: Pick<ScanSource['store'], 'fetchRange'>,
   position: HistoryPosition,
   through: Revision,
   done: (error: Error | undefined, versions: readonly Version[]) => void,
+  isBulk = false,
 ): void {
   const range = historyPageRange(position, through);
-  store.fetchRange({ ...range, inexactKeys: true }, (error, inexactRecords) => {
+  store.fetchRange({ ...range, inexactKeys: true, isBulk }, (error, inexactRecords) => {
     if (error !== undefined) return done(error, []);
     const consecutive = tryDecodeConsecutive(inexactRecords, position);
     if (consecutive !== undefined) return done(undefined, consecutive);

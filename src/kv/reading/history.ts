@@ -141,7 +141,7 @@ export function readChanges(
     // Tombstones of the compacted revision itself may be gone, so that revision cannot be read in part.
     const failure = error ?? page.findRevisionError(sub === subRevisionMax ? revision : revision - 1);
     if (failure !== undefined || page.hasEnded) return page.finish(failure, done);
-    readSlice(source, position, page.revision, (rejection, { versions, endPosition }) => {
+    readSlice(source, position, page.revision, false, (rejection, { versions, endPosition }) => {
       if (rejection !== undefined) return page.finish(rejection, done);
       position = endPosition;
       if (versions.every(take) && isPastRevision(endPosition, page.revision)) page.end();

@@ -28,12 +28,13 @@ const sliceRecordsMax = 512;
 
 /**
  * Reads the next slice of versions after `position`, through revision `through`. `done` is never called before
- * this returns.
+ * this returns. `readHistoryPage` explains `isBulk`.
  */
 export function readSlice(
   { memtables, store }: ScanSource,
   position: HistoryPosition,
   through: Revision,
+  isBulk: boolean,
   done: (error: Error | undefined, piece: HistorySlice) => void,
 ): void {
   // The memtables start at a revision boundary, and all earlier revisions are durable in the store.
@@ -45,10 +46,11 @@ export function readSlice(
     store.fetchMany([], (error) => done(error, { versions, endPosition }));
     return;
   }
-  readHistoryPage(store, position, inStore, (error, versions) => {
+  const onPage = (error: Error | undefined, versions: readonly Version[]): void => {
     const endPosition = versions.length === 0 ? endOfRevisionPosition(inStore) : lastPosition(versions, position);
     done(error, { versions, endPosition });
-  });
+  };
+  readHistoryPage(store, position, inStore, onPage, isBulk);
 }
 
 /**
@@ -64,7 +66,7 @@ export function readRevisions(
   const found: Version[] = [];
   const nothing: RevisionBatch = { versions: [], throughRevision: position.revision };
   const read = (from: HistoryPosition): void => {
-    readSlice(source, from, through, (error, { versions, endPosition }) => {
+    readSlice(source, from, through, true, (error, { versions, endPosition }) => {
       const failure = error ?? findCompactedError(source, position);
       if (failure !== undefined) return done(failure, nothing);
       for (const version of versions) found.push(version);
