@@ -44,7 +44,7 @@ describe('descriptors', () => {
 
   it('are reserved for the tables that two stores keep open without a memory map', () => {
     const forTables = (limit: number): number => plan(limit).reservedCount - plan(1_024).reservedCount;
-    expect([forTables(8_191), forTables(10_000), forTables(100_000)]).toEqual([0, 2_000, 3_000]);
+    expect([forTables(8_191), forTables(10_000), forTables(100_000)]).toEqual([0, 2_004, 4_004]);
   });
 
   it('give a CONFIG error with the required minimum when too few', () => {

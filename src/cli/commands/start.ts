@@ -216,6 +216,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const tooFew = describeLowFileLimit(readOpenFileLimit());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
+  (await import('../../server/resources/table-mappings.js')).limitMappingsToMemory();
   const config = await resolveStartConfig(flags, stopping.signal);
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   const enableReloads = reloadOnSighup(() => server?.reload(readCluster));

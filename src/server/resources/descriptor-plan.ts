@@ -58,9 +58,11 @@ const unauthenticatedMax = 1_024;
  */
 const mappedFilesMax = 450;
 /** From this descriptor limit on, tables beyond the memory-mapped ones get descriptors of their own. */
-const highDescriptorLimit = 8_192;
-/** The open tables of two stores, less the 1,000 that LevelDB memory-maps. */
-const unmappedTablesMax = 2 * openFilesMax - 1_000;
+export const highDescriptorLimit = 8_192;
+/** The open tables of two stores. None is memory-mapped if a store is large when it opens (`limitTableMappings`). */
+const unmappedTablesMax = 2 * openFilesMax;
+/** The database that holds LevelDB's mappings in that case has a log, MANIFEST, LOCK and LOG. */
+const placeholderDescriptors = 4;
 /** LevelDB keeps at most this share of the limit open for tables, and opens the others for each read. */
 const tableFileFractionMax = 1 / 5;
 
@@ -69,7 +71,9 @@ export function planDescriptors({ openFiles, peerCount, clientsMax }: Descriptor
   const { limit, openCount = processDescriptors } = openFiles;
   const memberLinksMax = linksPerMember * peerCount;
   const hasHighLimit = limit >= highDescriptorLimit;
-  const tables = hasHighLimit ? Math.min(unmappedTablesMax, Math.floor(limit * tableFileFractionMax)) : 0;
+  const tables = hasHighLimit
+    ? Math.min(unmappedTablesMax, Math.floor(limit * tableFileFractionMax)) + placeholderDescriptors
+    : 0;
   const files = logDescriptors + peerCount + storeDescriptors + tables + miscDescriptorCount;
   const reservedCount = openCount + files + spareDescriptorCount + memberLinksMax;
   const least = reservedCount + unauthenticatedMin + clientsMin;

@@ -19,7 +19,7 @@ export interface Manifest {
 }
 
 /** The field tags of a manifest record. */
-const manifestTags = {
+export const manifestTags = {
   comparator: 1,
   logNumber: 2,
   nextFile: 3,

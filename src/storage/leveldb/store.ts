@@ -35,14 +35,14 @@ import { HistoryHighWaterMark } from './history-frontier.js';
 import { HistoryScanner } from './history-scanner.js';
 import { KnownSpans } from './known-spans.js';
 import { recordOpenAttempt, clearOpenAttempts } from './crash-marker.js';
+import { applyMappingLimit } from './mapping-limit.js';
 import { totalBytes } from './range-reader.js';
 import { SpaceReclaimer } from './reclaimer.js';
 import { removeStandby } from './standby.js';
 
 const databaseOptions = {
   compression: false,
-  // LevelDB memory-maps the first thousand tables and reads them in place, so the block cache matters only
-  // for further tables.
+  // LevelDB reads memory-mapped tables in place, so the block cache matters only for the others (mapping-limit.ts).
   cacheSize: 8 * 1024 * 1024,
 } as const;
 
@@ -304,6 +304,7 @@ export class LevelStore implements ClosableStore {
       return;
     }
     this.measuredBytesOnDisk = bytes;
+    if (!this.isClosed) await applyMappingLimit(this.directory, bytes);
   }
 
   /** Closes both databases and releases the directory lock. */
