@@ -75,6 +75,10 @@ export async function isLeader(address: string): Promise<boolean> {
   return status.header.member_id === status.leader;
 }
 
+export async function readTerm(address: string): Promise<number> {
+  return Number(((await post(address, 'maintenance/status', {})) as { raftTerm: string }).raftTerm);
+}
+
 /** Waits until every node serves a linearizable read, and returns the index of the leader. */
 export function untilServing({ name, addresses }: System): Promise<number> {
   return until(async () => {
