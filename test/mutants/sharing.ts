@@ -43,4 +43,10 @@ export const sharingMutants: readonly Mutant[] = [
     edits: [{ file: 'wire/commands/cost.ts', find: 'sequence !== 1', replace: 'sequence !== -1' }],
     test: { file: 'test/server/proposals.test.ts', name: "unless it is a session's first or frees a lease" },
   },
+  {
+    id: 'SHARE6',
+    name: 'a refused write gets a new sequence although an earlier copy may take effect',
+    edits: [{ file: 'client/engine/sessions.ts', find: ' && !request.mayHaveEffect', replace: '' }],
+    test: { file: 'test/client/rate-limit.test.ts', name: 'keeps its sequence while an earlier copy may take effect' },
+  },
 ];

@@ -90,6 +90,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.connections = new Connections(this.context, options, this, (leader) => this.onLeaderChange(leader));
     this.sender = new RequestSender(this.context, this.connections, this.sessions, this.queues, {
       failRequest: (request, error) => this.completeRequest(request, 'dropped', error),
+      onLeaseWriteBlocked: (leader, { timeoutMs }) => this.openSessionForLeases(leader, timeoutMs),
       onWriteStarted: (request, isOverloaded, nowMs) => this.onWriteStarted(request, isOverloaded, nowMs),
     });
     this.networkHandler = {
@@ -322,6 +323,16 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     );
     closeRequest.setSessionSequence(session, session.takeSequence());
     this.admit(closeRequest);
+  }
+
+  /** A rate limit may refuse a session's first write for long. An empty renewal is exempt, so it can open another. */
+  private openSessionForLeases(leader: Connection, timeoutMs: number): void {
+    const session = this.sessions.replaceRefusedSession(leader.clusterTime, this.nowMs());
+    if (session === undefined) return;
+    const operation = { kind: 'keepLeases', leaseIds: [] } as const;
+    const request = createRequest(this, { kind: 'write', operation }, this.nowMs(), timeoutMs, () => undefined);
+    request.setSessionSequence(session, session.takeSequence());
+    this.admit(request);
   }
 
   private finishClose(): void {
@@ -590,7 +601,8 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         return;
       case 'backOff':
         if (request.isWrite) this.queues.writes.noteResponse(this.nowMs());
-        this.scheduleRetry(request);
+        if (this.sessions.onRefused(request)) this.enqueue(request);
+        else this.scheduleRetry(request);
         return;
       case 'fail': {
         const error = errorFromResponse(code, response.message, request.outcomeForError(code));
@@ -614,8 +626,11 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     // A retry that cannot finish would add to the overload, and turn a definite failure into an unknown outcome.
     const isRefusedWrite = request.isWrite && request.cause?.code === 'OVERLOADED' && !request.scheduled.isLease;
     const isFutile = isRefusedWrite && retryAtMs + this.queues.writes.timeNeededMs(request.timeoutMs) > request.atMs;
-    request.delayUntil(timerQueue, isFutile ? request.atMs + limits.retryMsMax : retryAtMs);
+    request.delayUntil(timerQueue, isFutile ? Infinity : retryAtMs);
     this.queues.delayedRequests.add(request);
+    if (isFutile) this.sessions.onRetriesEnded(request);
+    // A queued write may have waited for this one's session.
+    if (this.queues.writes.hasQueuedWrites) this.sender.scheduleSend();
   }
 
   onRetry(request: PendingRequest): void {

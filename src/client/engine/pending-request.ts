@@ -109,7 +109,7 @@ export interface RequestBase extends TimerItem {
   recordRejection(connection: RequestConnection, response: ErrorResponse): void;
   /** sent -> queued, after a rejection. */
   retry(): void;
-  /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`. */
+  /** sent -> delayed, after a rejection. Calls `onRetry` at `untilMs`, unless that is infinite. */
   delayUntil(timerQueue: TimerQueue, untilMs: number): void;
   /** delayed -> queued. */
   requeueAfterDelay(): void;
@@ -327,6 +327,7 @@ class RequestRecord implements RequestBase {
     assert(this.state === 'sent' && this.isRejected, 'a request was delayed although it was not rejected');
     this.state = 'delayed';
     this.connection = undefined;
+    if (untilMs === Infinity) return;
     this.retryTimer ??= new Timer(timerQueue, () => this.owner.onRetry(this as PendingRequest));
     this.retryTimer.set(untilMs);
   }

@@ -23,6 +23,8 @@ const congestionPollMs = 5;
 export interface SenderEvents {
   /** Completes a request that cannot be sent. */
   failRequest(request: PendingRequest, error: KvorumError): void;
+  /** A grant or renewal waits for a session. */
+  onLeaseWriteBlocked(leader: Connection, request: PendingRequest): void;
   /** A write has left the scheduler's queue. */
   onWriteStarted(request: PendingRequest, isOverloaded: boolean, nowMs: number): void;
 }
@@ -91,7 +93,10 @@ export class RequestSender {
       const request = next.item;
       if (!leader.hasCapacity(nowMs, next.isLease)) break;
       if (this.failIfUnsupported(request, leader) || this.failIfTooLate(request, nowMs)) continue;
-      if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) break;
+      if (!this.sessions.assignSequence(request, leader.clusterTime, nowMs)) {
+        if (next.isLease) this.events.onLeaseWriteBlocked(leader, request);
+        break;
+      }
       writes.start(next);
       this.events.onWriteStarted(request, writes.isOverloaded(nowMs), nowMs);
       this.sendWrite(request, leader, nowMs);

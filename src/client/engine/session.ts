@@ -40,6 +40,8 @@ export class Session {
   private acknowledgedSequence = 0;
   /** Settled sequences above `acknowledgedThrough`; within the window. */
   private readonly settledSequences = new Set<number>();
+  /** Unsettled sequences whose writes a node has refused for load. */
+  private readonly refusedSequences = new Set<number>();
 
   constructor(id: SessionId, createdClusterTimeMs: number, nowMs: number) {
     this.id = id;
@@ -74,11 +76,28 @@ export class Session {
     return !this.hasCapacity && this.unsettledCount < sessionSequenceWindow / 2;
   }
 
+  /** Whether the oldest unsettled write was refused for load. While the session opens, that is its first write. */
+  get isOldestWriteRefused(): boolean {
+    return this.refusedSequences.has(this.acknowledgedSequence + 1);
+  }
+
+  /** Whether this sequence is one of the old ones that keep the window from advancing. */
+  isWindowHeldBy(sequence: number): boolean {
+    return this.isWindowHeldByOldWrite && sequence - this.acknowledgedSequence < sessionSequenceWindow / 2;
+  }
+
+  markRefused(sequence: number): void {
+    this.refusedSequences.add(sequence);
+  }
+
   takeSequence(): number {
     return this.nextSequence++;
   }
 
+  /** Has no effect on a sequence that is already settled. */
   settle(sequence: number): void {
+    if (sequence <= this.acknowledgedSequence) return;
+    if (this.refusedSequences.size > 0) this.refusedSequences.delete(sequence);
     if (sequence !== this.acknowledgedSequence + 1) {
       this.settledSequences.add(sequence);
       return;

@@ -67,6 +67,38 @@ export class Sessions {
     return true;
   }
 
+  /**
+   * Records that a node has refused a write for load. If the write holds the window and no copy of it can take effect,
+   * this requeues it without its stamp and returns true.
+   */
+  onRefused(request: PendingRequest): boolean {
+    const { session, sequence, request: call } = request;
+    if (session === undefined) return false;
+    if (session.isWindowHeldBy(sequence) && !request.mayHaveEffect) {
+      request.retry();
+      request.clearSessionSequence();
+      this.settle(session, sequence);
+      return true;
+    }
+    // No rate limit applies to a renewal, so one that opened another session would be refused too.
+    if (sequence > 1 || call.kind !== 'write' || call.operation.kind !== 'keepLeases') session.markRefused(sequence);
+    return false;
+  }
+
+  /** Settles a write that only waits for its deadline. The caller must never send it again. */
+  onRetriesEnded({ session, sequence }: PendingRequest): void {
+    if (session?.state === 'open') this.settle(session, sequence);
+  }
+
+  /** Returns a new session if the current one cannot open because its first write is refused. The caller opens it. */
+  replaceRefusedSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
+    const session = this.currentSession;
+    if (session?.state !== 'opening' || !session.isOldestWriteRefused) return undefined;
+    if (this.retiredSessions.size >= retiredSessionsMax || source.clusterTime(nowMs) === undefined) return undefined;
+    this.retire(session);
+    return this.usableSession(source, nowMs);
+  }
+
   /** Records the session's short id (its slot), if the response has one. Called before the request completes. */
   onResponse({ session }: PendingRequest, response: EngineResult): void {
     if (session === undefined || (response.kind !== 'written' && response.kind !== 'transacted')) return;
@@ -133,7 +165,8 @@ export class Sessions {
   private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
     let session = this.currentSession;
     if (session?.state === 'open') {
-      const replace = this.isIdle(session, nowMs) || session.isWindowHeldByOldWrite;
+      // A refused write frees the window with its next retry. More sessions would only add to the refused load.
+      const replace = this.isIdle(session, nowMs) || (session.isWindowHeldByOldWrite && !session.isOldestWriteRefused);
       if (!replace) return session.hasCapacity ? session : undefined;
       if (session.unsettledCount > 0 && this.retiredSessions.size >= retiredSessionsMax) return undefined;
       this.retire(session);
