@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import type { Clock, Entropy, NodeTimers } from '../base/env.js';
+import { acceptPriority } from '../transport/accept-priority.js';
 import { timeoutMsMax } from '../wire/limits.js';
 
 export const systemClock: Clock = {
@@ -22,7 +23,7 @@ function endTick(): void {
     while (at < endOfTickCallbacks.length) (endOfTickCallbacks[at++] as () => void)();
   } finally {
     endOfTickCallbacks.splice(0, at);
-    if (endOfTickCallbacks.length > 0) setImmediate(endTick);
+    if (endOfTickCallbacks.length > 0) acceptPriority.defer(endTick);
   }
 }
 
@@ -32,9 +33,9 @@ export const systemTimers: NodeTimers = {
   set: (delayMs, callback) => setTimeout(callback, Math.min(Math.ceil(delayMs), timeoutMsMax)),
   clear: (handle) => clearTimeout(handle as NodeJS.Timeout),
   // The check phase follows the poll phase, so pending socket data has been read by then.
-  defer: (callback) => void setImmediate(callback),
+  defer: (callback) => acceptPriority.defer(callback),
   atTickEnd: (callback) => {
-    if (endOfTickCallbacks.push(callback) === 1) setImmediate(endTick);
+    if (endOfTickCallbacks.push(callback) === 1) acceptPriority.defer(endTick);
   },
 };
 

@@ -10,6 +10,7 @@ import { toOrigin } from './admission.js';
 import { ApiExchange, type ApiCaller } from './api-exchange.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import type { TransportEvent } from './events.js';
+import { Http1Scheduler } from './http1-scheduler.js';
 import type { TransportLimits } from './limits.js';
 import { RequestReservation, type RequestBudget } from './request-budget.js';
 
@@ -89,6 +90,7 @@ export class ApiMounts {
   private readonly options: ApiMountsOptions;
   private readonly mounts: { readonly prefix: string; readonly handler: ApiHandler }[] = [];
   private readonly openConnections = new Map<Socket, ApiConnection>();
+  private readonly scheduler = new Http1Scheduler();
   private isDraining = false;
 
   constructor(options: ApiMountsOptions) {
@@ -118,10 +120,16 @@ export class ApiMounts {
 
   /** Responds to one request. Never rejects. */
   async serve(handler: ApiHandler, request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+    // A first request does not wait, because its connection can be evicted until the handler has admitted it.
+    const turn = this.openConnections.has(request.socket) ? this.scheduler.waitForTurn() : undefined;
     const connection = this.getOrCreateConnection(request.socket);
     const reservation = new RequestReservation(this.options.requestBudget, connection);
     const exchange = new ApiExchange(request, response, path, connection, this.options.limits, reservation);
     connection.exchange = exchange;
+    if (turn !== undefined) {
+      await turn;
+      if (request.socket.destroyed) return;
+    }
     try {
       const result = await handler(exchange);
       reservation.release();

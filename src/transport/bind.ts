@@ -3,6 +3,7 @@
 import { isIP, type AddressInfo, type Server } from 'node:net';
 import type { EventReporter } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
+import { acceptPriority } from './accept-priority.js';
 import type { TransportEvent } from './events.js';
 
 /** With Node's default of 511, part of a fleet that connects at once would wait for TCP to retry. */
@@ -23,6 +24,7 @@ export function listenOn(server: Server, { host, port, report }: BindOptions): P
     server.listen({ host, port, backlog: listenBacklog }, () => {
       server.off('error', onError);
       server.on('error', ({ message }) => report({ kind: 'httpServerFailed', error: message }));
+      server.on('connection', () => acceptPriority.onAccepted());
       const bound = server.address() as AddressInfo;
       if (isUnexpectedLoopback(host, bound.address))
         report({ kind: 'listensOnLoopback', host, address: bound.address, port: bound.port });

@@ -20,6 +20,12 @@ export interface HandshakeQueueOptions {
 /** The gap between two starts. A handshake takes 2 ms of CPU time, and the event loop has other work. */
 const gapBetweenStartsMs = 3;
 /**
+ * If long ticks have stretched a pause, one handshake starts for each such interval of it. With one start per tick,
+ * a busy node would complete fewer handshakes than arrive.
+ */
+const catchUpIntervalMs = 4;
+const catchUpStartsMax = 16;
+/**
  * A pause is extended by up to this long while connections keep arriving. Node accepts one connection per
  * event-loop tick. With a handshake in every tick, a flood would wait in the kernel's FIFO accept queue until
  * every client had timed out.
@@ -60,7 +66,7 @@ export class HandshakeQueue {
     this.unfinishedCountByAddress.set(address, this.countUnfinishedFrom(socket) + 1);
     const waiting = this.options.isFromMember(socket) ? this.memberQueue : this.nonMemberQueue;
     waiting.add(socket);
-    this.startNextHandshake();
+    this.startHandshakes();
   }
 
   /** Removes a connection whose handshake has finished or that has closed. */
@@ -82,31 +88,42 @@ export class HandshakeQueue {
   }
 
   private releaseSlot(socket: Socket): void {
-    if (this.socketsHoldingSlots.delete(socket)) this.startNextHandshake();
+    if (this.socketsHoldingSlots.delete(socket)) this.startHandshakes();
   }
 
-  private startNextHandshake(): void {
+  private startHandshakes(countMax = 1): void {
     if (this.isPausing) return;
-    const next =
-      this.socketsHoldingSlots.size < this.options.concurrentHandshakesMax ? this.selectNextSocket() : undefined;
-    if (next === undefined) return;
-    this.servedMemberLast = this.memberQueue.has(next);
-    this.removeSocket(next);
-    this.socketsHoldingSlots.add(next);
-    setTimeout(() => this.releaseSlot(next), handshakeSlotTimeoutMs);
-    this.isPausing = true;
-    setTimeout(() => this.endPause(performance.now() + pauseExtensionMsMax), gapBetweenStartsMs);
-    this.options.startHandshake(next);
+    const { concurrentHandshakesMax, startHandshake } = this.options;
+    for (let count = 0; count < countMax && this.socketsHoldingSlots.size < concurrentHandshakesMax; count++) {
+      const next = this.selectNextSocket();
+      if (next === undefined) return;
+      this.servedMemberLast = this.memberQueue.has(next);
+      this.removeSocket(next);
+      this.socketsHoldingSlots.add(next);
+      setTimeout(() => this.releaseSlot(next), handshakeSlotTimeoutMs);
+      if (count === 0) this.beginPause();
+      startHandshake(next);
+    }
   }
 
-  private endPause(latestMs: number): void {
+  private beginPause(): void {
+    this.isPausing = true;
+    const startMs = performance.now();
+    setTimeout(() => {
+      const nowMs = performance.now();
+      const dueCount = Math.floor((nowMs - startMs) / catchUpIntervalMs);
+      this.endPause(nowMs + pauseExtensionMsMax, Math.min(catchUpStartsMax, Math.max(1, dueCount)));
+    }, gapBetweenStartsMs);
+  }
+
+  private endPause(latestMs: number, startCount: number): void {
     if (this.hasNewConnection && performance.now() < latestMs) {
       this.hasNewConnection = false;
-      setImmediate(() => this.endPause(latestMs));
+      setImmediate(() => this.endPause(latestMs, startCount));
       return;
     }
     this.isPausing = false;
-    this.startNextHandshake();
+    this.startHandshakes(startCount);
   }
 
   private selectNextSocket(): Socket | undefined {

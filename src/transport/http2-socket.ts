@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { Identity, RemoteOrigin, ConnectionSlotUsage } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
 import type { Http2Connection } from '../http2/connection.js';
+import { acceptPriority } from './accept-priority.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import type { RequestBudget } from './request-budget.js';
@@ -211,7 +212,7 @@ export class Http2Scheduler {
     if (this.isScheduled) return;
     this.isScheduled = true;
     // From within a promise callback, a `nextTick` callback runs only after all other promise callbacks.
-    setImmediate(() => void Promise.resolve().then(() => this.run()));
+    acceptPriority.defer(() => void Promise.resolve().then(() => this.run()));
   }
 
   private async run(): Promise<void> {

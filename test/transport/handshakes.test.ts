@@ -74,3 +74,12 @@ test('new connections are accepted before the next handshake, but cannot delay i
   expect(all.length).toBeGreaterThan(5);
   expect(begun[1]).toBe(all.at(-1));
 });
+
+test('after a long tick, the handshakes that it has delayed start together', () => {
+  const { begun, handshakes, from } = flood();
+  for (let i = 0; i < 100; i++) handshakes.accept(from('10.0.0.1'));
+  const now = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 41);
+  vi.advanceTimersByTime(3);
+  now.mockRestore();
+  expect(begun).toHaveLength(11);
+});
