@@ -23,7 +23,7 @@ export type { Requester, Rights, WatchRequest };
 export interface Principal extends NodePrincipal {
   /** The client's address, for the audit log and per-address limits. Absent or empty for this machine. */
   readonly address?: string | undefined;
-  /** One object for each client connection. The writes of different connections take turns. */
+  /** One object for each client connection. The requests of different connections take turns. */
   readonly connection?: RemoteOrigin | undefined;
 }
 

@@ -24,7 +24,7 @@ export interface GatewayContext {
 }
 
 /**
- * Callers with the same key are one caller to the node, for writes (`engine-pool.ts`) and for reads
+ * Callers with the same key are one caller to the node, for writes (`engine-pool.ts`) and for watches
  * (`local-callers.ts`). Calls with different tokens never do.
  */
 export function principalKey({ name, tokenId, address }: Principal): string {

@@ -1,7 +1,6 @@
-// Represents each authenticated user (principal) and address of the HTTP and etcd APIs to the node as one
-// in-process caller, for queries and watches. The node schedules heavy reads and streams fairly between
-// callers, so one principal cannot starve another. Watches with a transport have a caller of their own, which
-// the node serves only while the transport is writable.
+// Represents the clients of the HTTP and etcd APIs to the node as in-process callers, between which the node schedules
+// reads and streams fairly. Queries have a caller for each principal and connection. Watches have one for each
+// principal, or with a transport one of their own, which the node serves only while the transport is writable.
 
 import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
@@ -15,6 +14,8 @@ const callerLimits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000
 
 /** A caller without requests or streams is released within this time. */
 const sweepIntervalMs = 10_000;
+/** They are released sooner once the callers have doubled and exceed this number, as with many short connections. */
+const earlySweepCallersMin = 4_096;
 
 /** The handlers run inside the node, so they must not call it. */
 export class PrincipalCaller implements StreamCaller {
@@ -85,6 +86,9 @@ class TransportCaller extends PrincipalCaller {
 export class PrincipalCallerPool {
   private readonly context: GatewayContext;
   private readonly callers = new Map<string | WatchTransport, PrincipalCaller>();
+  private readonly connectionIds = new WeakMap<object, number>();
+  private lastConnectionId = 0;
+  private earlySweepCallerCount = earlySweepCallersMin;
   private sweepTimer: TimerHandle | undefined;
 
   constructor(context: GatewayContext) {
@@ -94,16 +98,17 @@ export class PrincipalCallerPool {
   /** The caller stays valid as long as it has a request or a stream. */
   getOrCreate(principal: Principal, transport?: WatchTransport): PrincipalCaller {
     const key = transport ?? principalKey(principal);
-    let caller = this.callers.get(key);
-    if (caller === undefined) {
-      caller =
-        transport === undefined
-          ? new PrincipalCaller(principal)
-          : new TransportCaller(principal, this.context, transport);
-      this.callers.set(key, caller);
-      this.scheduleSweep();
-    }
-    return caller;
+    return this.callers.get(key) ?? this.create(key, principal, transport);
+  }
+
+  /** Like `getOrCreate`, but each of the principal's connections has its own caller. */
+  getOrCreateForConnection(principal: Principal): PrincipalCaller {
+    const { connection } = principal;
+    if (connection === undefined) return this.getOrCreate(principal);
+    let id = this.connectionIds.get(connection);
+    if (id === undefined) this.connectionIds.set(connection, (id = ++this.lastConnectionId));
+    const key = `${id}\n${principalKey(principal)}`;
+    return this.callers.get(key) ?? this.create(key, principal);
   }
 
   /** Ends all requests and streams with `UNAVAILABLE`. */
@@ -121,15 +126,31 @@ export class PrincipalCallerPool {
     this.callers.clear();
   }
 
+  private create(key: string | WatchTransport, principal: Principal, transport?: WatchTransport): PrincipalCaller {
+    if (this.callers.size >= this.earlySweepCallerCount) this.releaseIdleCallers();
+    const caller =
+      transport === undefined
+        ? new PrincipalCaller(principal)
+        : new TransportCaller(principal, this.context, transport);
+    this.callers.set(key, caller);
+    this.scheduleSweep();
+    return caller;
+  }
+
+  private releaseIdleCallers(): void {
+    for (const [key, caller] of this.callers) {
+      if (caller.responseHandlers.size > 0 || caller.streamHandlers.size > 0) continue;
+      this.callers.delete(key);
+      this.context.node.localRequests.release(caller);
+    }
+    this.earlySweepCallerCount = Math.max(earlySweepCallersMin, 2 * this.callers.size);
+  }
+
   private scheduleSweep(): void {
     if (this.sweepTimer !== undefined || this.callers.size === 0) return;
     this.sweepTimer = this.context.env.timers.set(sweepIntervalMs, () => {
       this.sweepTimer = undefined;
-      for (const [key, caller] of this.callers) {
-        if (caller.responseHandlers.size > 0 || caller.streamHandlers.size > 0) continue;
-        this.callers.delete(key);
-        this.context.node.localRequests.release(caller);
-      }
+      this.releaseIdleCallers();
       this.scheduleSweep();
     });
   }

@@ -110,7 +110,7 @@ class PendingQuery {
   }
 
   private send(timeoutMs: number): void {
-    const caller = this.runner.callerPool.getOrCreate(this.callOptions.principal);
+    const caller = this.runner.callerPool.getOrCreateForConnection(this.callOptions.principal);
     const requestId = ++caller.lastRequestId;
     this.caller = caller;
     this.requestId = requestId;

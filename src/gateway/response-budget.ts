@@ -3,7 +3,7 @@
 
 import type { Millis, TimerHandle } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
-import { FairQueue } from '../base/fair-queue.js';
+import { TurnQueue } from '../base/scheduling/turn-queue.js';
 import { timeoutMsMax } from '../wire/limits.js';
 import type { BackendEnv } from './backend.js';
 
@@ -30,13 +30,16 @@ const timeoutError = new KvorumError(
 
 /** The call for which a response is built. */
 export interface ResponseOwner {
-  /** Connections take turns. Default: the call has a connection of its own. */
+  /** Users take turns. */
+  readonly principal: { readonly name: string };
+  /** The connections of one user take turns. Default: the call has a connection of its own. */
   readonly connection?: object | undefined;
   readonly deadlineMs: Millis;
   readonly signal: AbortSignal;
 }
 
 interface Waiter {
+  readonly user: string;
   readonly connection: object;
   /** `undefined` once the call has given up. */
   start: (() => void) | undefined;
@@ -58,7 +61,7 @@ export class ResponseBudget {
   readonly usedBytes = { large: 0, small: 0 };
   readonly smallBytesMax: number;
   private readonly largeBytesMax: number;
-  private readonly waiters = new FairQueue<Waiter, object>();
+  private readonly waiters = new TurnQueue<Waiter>();
   private readonly slowConnections = new WeakMap<object, SlowConnection>();
   private abandonedCount = 0;
   private readonly pausedBuilds = new Map<ResponseReservation, () => void>();
@@ -87,7 +90,7 @@ export class ResponseBudget {
     this.slowConnections.set(connection, slow);
     slow.overdueBytes += bytes;
     if (this.isBacklogged(connection)) return;
-    for (const waiter of slow.skippedWaiters) this.waiters.add(connection, waiter);
+    for (const waiter of slow.skippedWaiters) this.waiters.add(waiter.user, connection, waiter);
     slow.skippedWaiters.clear();
     this.resumeWaiters();
   }
@@ -108,6 +111,7 @@ export class ResponseBudget {
         reject(signal.aborted ? abortedError : timeoutError);
       };
       const waiter: Waiter = {
+        user: owner.principal.name,
         connection,
         start: () => {
           stopWaiting();
@@ -118,7 +122,7 @@ export class ResponseBudget {
       const leftMs = Math.max(0, deadlineMs - clock.nowMs());
       const timer = leftMs < timeoutMsMax ? timers.set(leftMs, giveUp) : undefined;
       signal.addEventListener('abort', giveUp);
-      this.waiters.add(connection, waiter);
+      this.waiters.add(waiter.user, connection, waiter);
       this.resumeWaiters();
     });
   }

@@ -13,7 +13,12 @@ function world() {
   const built: string[] = [];
   const start = (name: string, bytes: number, owner: Partial<ResponseOwner> = {}): ResponseReservation => {
     const { signal } = new AbortController();
-    const reservation = new ResponseReservation(budget, { deadlineMs: Infinity, signal, ...owner });
+    const reservation = new ResponseReservation(budget, {
+      principal: { name: 'u' },
+      deadlineMs: Infinity,
+      signal,
+      ...owner,
+    });
     const build = async (): Promise<void> => {
       for (let size = 0; size < bytes; size += mebibyte) {
         await reservation.waitForCapacity();
@@ -37,6 +42,15 @@ test('connections take turns, and small responses pass', async () => {
   start('other', 4 * mebibyte);
   start('small', 100_000, { connection });
   expect(await takeBuilt()).toEqual(['a', 'b', 'small']);
+  for (const sent of reservations.slice(0, 2)) sent.release();
+  expect(await takeBuilt()).toEqual(['c', 'other']);
+});
+
+test('a user gains no turns by opening more connections', async () => {
+  const { start, takeBuilt } = world();
+  const reservations = [...'abcdef'].map((name) => start(name, 4 * mebibyte));
+  start('other', 4 * mebibyte, { principal: { name: 'other' } });
+  expect(await takeBuilt()).toEqual(['a', 'b']);
   for (const sent of reservations.slice(0, 2)) sent.release();
   expect(await takeBuilt()).toEqual(['c', 'other']);
 });

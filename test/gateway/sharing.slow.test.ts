@@ -52,3 +52,13 @@ test('the connections of one principal share the lease behind a TTL', async () =
   for (const key of ['a', 'b', 'c']) await httpPut(`/kv/${key}?ttlMs=600000`, 'v', newConnection());
   expect((await etcd.call('Lease.LeaseLeases', {})).leases).toHaveLength(1);
 });
+
+test('a range does not wait for the ranges of another connection', async () => {
+  const range = (connection: RemoteOrigin) => etcd.call('KV.Range', { key: 'a', range_end: 'z' }, { connection });
+  const busy = newConnection();
+  let doneCount = 0;
+  const burst = Promise.all(Array.from({ length: 200 }, () => range(busy).then(() => doneCount++)));
+  await range(newConnection());
+  expect(doneCount).toBeLessThan(50);
+  await burst;
+});

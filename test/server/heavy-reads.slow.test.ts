@@ -230,7 +230,9 @@ describe('a read at an old revision', () => {
     expect(atOnceMax).toBeLessThan(2.5 * mebibyte);
     for (const { responses } of callers) {
       const counted = { kind: 'counted', revision: keys, count: keys };
-      expect(responses).toEqual([1, 2].map((requestId) => ({ ...counted, requestId })));
+      expect(responses.toSorted((a, b) => a.requestId - b.requestId)).toEqual(
+        [1, 2].map((requestId) => ({ ...counted, requestId })),
+      );
     }
   });
 

@@ -16,6 +16,7 @@ export async function handleInTurn(budget: ResponseBudget, route: Route, context
   if (bodyBytes(first) <= uncountedResponseBytesMax) return first;
   if (route.method !== 'GET' && route.isReadOnly?.(context) !== true) return first;
   const reservation = new ResponseReservation(budget, {
+    principal: callOptions.principal,
     deadlineMs,
     signal: request.signal,
     connection: request.remote,

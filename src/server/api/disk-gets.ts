@@ -1,9 +1,9 @@
 // Queues the gets that would block on a slow disk, and prefetches their records in batches. A get then runs again
 // from the start, against the state of that moment, so it has the same guarantees as one that never waited.
-// Batches are filled round-robin by caller.
+// Batches are filled round-robin by user, and then by caller.
 
 import { assert } from '../../base/assert.js';
-import { FairQueue } from '../../base/fair-queue.js';
+import { TurnQueue } from '../../base/scheduling/turn-queue.js';
 import type { Lookup, StateMachine } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
 
@@ -24,7 +24,7 @@ export const queuedDiskGetsPerCallerMax = 1_024;
 
 export class DiskGets<Get> {
   private readonly options: DiskGetsOptions<Get>;
-  private readonly queue = new FairQueue<Get, Caller>();
+  private readonly queue = new TurnQueue<Get>();
   /** The gets of the batches in progress, except those that were taken. */
   private readonly runningGets = new Set<Get>();
   private batchCount = 0;
@@ -41,8 +41,9 @@ export class DiskGets<Get> {
   /** Returns false if the node's queue or the caller's is full. `startBatches` must follow. */
   add(caller: Caller, get: Get): boolean {
     const { queue } = this;
-    if (queue.size >= queuedDiskGetsMax || queue.countInGroup(caller) >= queuedDiskGetsPerCallerMax) return false;
-    queue.add(caller, get);
+    const user = caller.principal.name;
+    if (queue.size >= queuedDiskGetsMax || queue.countOf(user, caller) >= queuedDiskGetsPerCallerMax) return false;
+    queue.add(user, caller, get);
     return true;
   }
 

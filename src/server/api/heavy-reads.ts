@@ -1,8 +1,8 @@
 // Schedules reads that cost more than a plain get: ranges, counts, large values and old revisions.
 //
 // Few run at once, which bounds their memory. Each runs in pieces whose size is known in advance and charged
-// to a node-wide budget. Pieces run round-robin within time slices, and waiting reads start round-robin by
-// caller. A read does not start while its caller's send buffer is full, so it holds no data while it waits.
+// to a node-wide budget. Pieces run round-robin within time slices, and waiting reads take turns
+// (read-turns.ts). A read does not start while its caller's send buffer is full, so it holds no data while it waits.
 // Every read gets exactly one response, and is aborted between pieces if its deadline passes or its caller
 // disconnects.
 
@@ -12,6 +12,7 @@ import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { Throttle } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
+import { ReadTurns, type CallerQueue } from './read-turns.js';
 
 export interface HeavyRead {
   readonly caller: Caller;
@@ -28,10 +29,6 @@ export interface HeavyReadsOptions {
   readonly timers: Timers;
   readonly sliceMs: Millis;
 }
-
-/** Concurrent reads per node and per caller. Each may hold 2 MiB: a page and the records read to build it. */
-const runningReadsMax = 16;
-const runningReadsPerCallerMax = 4;
 
 /**
  * The limit on bytes being read from the store at once, over all reads. A single larger piece is allowed.
@@ -53,13 +50,6 @@ interface ReadSlice {
   readonly resume: DoneCallback;
 }
 
-/** One caller's queued and running reads. */
-interface CallerQueue {
-  readonly caller: Caller;
-  waitingReads: HeavyRead[];
-  runningCount: number;
-}
-
 // Shared instances: all reads of a connection may be rejected in one tick, and capturing a stack trace for
 // each would block the event loop.
 const cancelledError = new KvorumError('ABORTED', 'the client cancelled the request');
@@ -71,12 +61,7 @@ const slowReaderError = new KvorumError(
 
 export class HeavyReads {
   private readonly options: HeavyReadsOptions;
-  /**
-   * The queue of each caller, in round-robin order. This is not a `FairQueue`, because a caller is skipped while it has
-   * too many running reads or its connection is full.
-   */
-  private readonly queuesByCaller = new Map<Caller, CallerQueue>();
-  private runningCount = 0;
+  private readonly turns = new ReadTurns<HeavyRead>();
   private waitingCount = 0;
   private inFlightReadBytes = 0;
   private slices: ReadSlice[] = [];
@@ -91,14 +76,10 @@ export class HeavyReads {
 
   /** Queues the read, or rejects it with `OVERLOADED` if the queue is full. */
   add(read: HeavyRead): void {
-    let queue = this.queuesByCaller.get(read.caller);
     if (this.waitingCount >= queuedHeavyReadsMax) return rejectQueueFull(read, queuedHeavyReadsMax, 'on this node');
-    if (queue !== undefined && queue.waitingReads.length >= queuedHeavyReadsPerCallerMax) {
+    const queue = this.turns.getOrCreateQueue(read.caller);
+    if (queue.waitingReads.length >= queuedHeavyReadsPerCallerMax) {
       return rejectQueueFull(read, queuedHeavyReadsPerCallerMax, 'on this connection');
-    }
-    if (queue === undefined) {
-      queue = { caller: read.caller, waitingReads: [], runningCount: 0 };
-      this.queuesByCaller.set(read.caller, queue);
     }
     queue.waitingReads.push(read);
     this.waitingCount++;
@@ -126,31 +107,24 @@ export class HeavyReads {
     this.startCall.defer(this.options.timers);
   }
 
-  /** Starts one read per caller, round-robin, until `runningReadsMax` is reached. */
   private startQueuedReads(): void {
-    let begun: number;
-    do {
-      begun = 0;
-      for (const queue of [...this.queuesByCaller.values()]) {
-        if (this.runningCount >= runningReadsMax) return;
-        this.dropAborted(queue);
-        const read = queue.waitingReads[0];
-        if (read === undefined || queue.runningCount >= runningReadsPerCallerMax || queue.caller.writableBytes <= 0)
-          continue;
-        queue.waitingReads.shift();
-        this.waitingCount--;
-        // Move this caller to the end of the round-robin order.
-        this.queuesByCaller.delete(queue.caller);
-        this.queuesByCaller.set(queue.caller, queue);
-        this.beginRead(queue, read);
-        begun++;
+    for (let queue = this.turns.peek(); queue !== undefined; queue = this.turns.peek()) {
+      this.dropAborted(queue);
+      const read = queue.waitingReads.shift();
+      if (read === undefined) {
+        // Many callers may have left together, and a search for each would take quadratic time.
+        for (const other of this.turns.queuesByCaller.values()) this.dropAborted(other);
+        continue;
       }
-    } while (begun > 0);
+      this.waitingCount--;
+      this.beginRead(queue, read);
+    }
   }
 
-  private beginRead(queue: CallerQueue, read: HeavyRead): void {
-    queue.runningCount++;
-    this.runningCount++;
+  private beginRead(queue: CallerQueue<HeavyRead>, read: HeavyRead): void {
+    const { turns } = this;
+    turns.onStarted(queue);
+    let cost = turns.charge(queue, 0);
     let readingBytes = 0;
     const releaseBytes = (): void => {
       this.inFlightReadBytes -= readingBytes;
@@ -165,16 +139,15 @@ export class HeavyReads {
         }
         proceed(error);
       };
+      cost += turns.charge(queue, bytes);
       this.slices.push({ read, bytes, resume: begin });
       releaseBytes();
     };
     read.begin(throttle, () => {
       assert(queue.runningCount > 0, 'a heavy read ended twice');
       releaseBytes();
-      queue.runningCount--;
-      this.runningCount--;
-      assert(this.runningCount > 0 || this.inFlightReadBytes === 0, 'bytes are counted although no heavy read runs');
-      this.dropIfEmpty(queue);
+      turns.onEnded(queue, cost);
+      assert(turns.runningCount > 0 || this.inFlightReadBytes === 0, 'bytes are counted although no heavy read runs');
       this.retryQueued();
     });
   }
@@ -210,7 +183,7 @@ export class HeavyReads {
   }
 
   /** Rejects the cancelled and expired reads at the head of the queue. */
-  private dropAborted(queue: CallerQueue): void {
+  private dropAborted(queue: CallerQueue<HeavyRead>): void {
     const nowMs = this.options.clock.nowMs();
     const kept = queue.waitingReads.findIndex((read) => abortReason(read, nowMs) === undefined);
     // Usually the first read is still valid. Returning early avoids copying a long queue for each read that
@@ -218,10 +191,10 @@ export class HeavyReads {
     if (kept === 0) return;
     this.rejectAll(queue, kept < 0 ? queue.waitingReads : queue.waitingReads.slice(0, kept), nowMs);
     queue.waitingReads = kept < 0 ? [] : queue.waitingReads.slice(kept);
-    this.dropIfEmpty(queue);
+    this.turns.dropIfEmpty(queue);
   }
 
-  private rejectAll(queue: CallerQueue, reads: readonly HeavyRead[], nowMs: Millis): void {
+  private rejectAll(queue: CallerQueue<HeavyRead>, reads: readonly HeavyRead[], nowMs: Millis): void {
     assert(this.waitingCount >= reads.length, 'more heavy reads were rejected than are queued');
     for (const read of reads) {
       this.waitingCount--;
@@ -229,28 +202,24 @@ export class HeavyReads {
     }
   }
 
-  private dropIfEmpty(queue: CallerQueue): void {
-    if (queue.runningCount === 0 && queue.waitingReads.length === 0) this.queuesByCaller.delete(queue.caller);
-  }
-
   private armDeadlineTimer(): void {
     if (this.deadlineTimer !== undefined || this.isHalted || this.waitingCount === 0) return;
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
       if (this.isHalted) return;
-      for (const queue of [...this.queuesByCaller.values()]) this.rejectExpired(queue);
+      for (const queue of [...this.turns.queuesByCaller.values()]) this.rejectExpired(queue);
       this.scheduleStart();
       this.armDeadlineTimer();
     });
   }
 
-  private rejectExpired(queue: CallerQueue): void {
+  private rejectExpired(queue: CallerQueue<HeavyRead>): void {
     const nowMs = this.options.clock.nowMs();
     const late = queue.waitingReads.filter((read) => abortReason(read, nowMs) !== undefined);
     if (late.length === 0) return;
     queue.waitingReads = queue.waitingReads.filter((read) => abortReason(read, nowMs) === undefined);
     this.rejectAll(queue, late, nowMs);
-    this.dropIfEmpty(queue);
+    this.turns.dropIfEmpty(queue);
   }
 }
 

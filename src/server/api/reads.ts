@@ -7,6 +7,7 @@ import type { Millis, TimerHandle, NodeTimers } from '../../base/env.js';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
+import { TurnQueue } from '../../base/scheduling/turn-queue.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
 import type { HeavyRead, SlowRead, StateMachine } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
@@ -85,6 +86,8 @@ const diskWaitMsMax = 3_000;
 
 /** How often the deadlines of waiting reads are checked. */
 const deadlineCheckIntervalMs = 50;
+/** Reading the clock after every short read would cost as much as the reads. */
+const readsPerClockCheck = 16;
 
 export class Reads {
   private readonly options: ReadsOptions;
@@ -92,7 +95,8 @@ export class Reads {
   private readsAwaitingRevision: PendingRead[] = [];
   private readonly revisionWaitCountByCaller = new Map<Caller, number>();
   private readyReads: PendingRead[] = [];
-  private nextReadyIndex = 0;
+  /** The ready reads that did not fit into a time slice. While there are any, new ones take turns with them. */
+  private readonly backlog = new TurnQueue<PendingRead>();
   private readonly heavyReads: HeavyReads;
   private readonly diskGets: DiskGets<DiskGet>;
   readonly transactionResponses: TransactionResponses;
@@ -284,7 +288,7 @@ export class Reads {
 
   /** Runs the ready reads at the end of the tick. With `isLong`, yields to the event loop first. */
   private scheduleReadyReads(isLong = false): void {
-    if (this.nextReadyIndex >= this.readyReads.length) return;
+    if (this.readyReads.length + this.backlog.size === 0) return;
     if (isLong) this.sliceCall.defer(this.options.timers);
     else this.sliceCall.atTickEnd(this.options.timers);
   }
@@ -292,14 +296,18 @@ export class Reads {
   private runSlice(): void {
     const { clock, sliceMs } = this.options;
     const startedMs = clock.nowMs();
-    for (let count = 1; this.nextReadyIndex < this.readyReads.length; count++) {
-      this.execute(this.readyReads[this.nextReadyIndex++] as PendingRead);
-      // Reading the clock after every short read would cost as much as the reads.
-      if (count % 16 === 0 && clock.nowMs() - startedMs >= sliceMs) break;
+    const { backlog, readyReads } = this;
+    let hasTime = true;
+    let count = 0;
+    while (hasTime && backlog.size === 0 && count < readyReads.length) {
+      this.execute(readyReads[count++] as PendingRead);
+      if (count % readsPerClockCheck === 0) hasTime = clock.nowMs() - startedMs < sliceMs;
     }
-    if (this.nextReadyIndex >= this.readyReads.length) {
-      this.readyReads = [];
-      this.nextReadyIndex = 0;
+    this.readyReads = [];
+    for (const read of readyReads.slice(count)) backlog.add(read.caller.principal.name, read.caller, read);
+    while (hasTime && backlog.size > 0) {
+      for (const read of backlog.take(readsPerClockCheck)) this.execute(read);
+      hasTime = clock.nowMs() - startedMs < sliceMs;
     }
     if (this.diskGets.pendingCount > 0) {
       this.diskGets.startBatches();
