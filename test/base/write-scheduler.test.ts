@@ -182,4 +182,37 @@ describe('the window', () => {
     expect(utilization).toBeGreaterThan(0.95);
     expect(latencyMs).toBeLessThan(latencyMsMax);
   });
+
+  /** Sends a window of writes for each latency, and completes them together. Returns the number of writes. */
+  function runRounds({ scheduler, start }: ReturnType<typeof setUp>, latenciesMs: readonly number[]): number {
+    let [nowMs, count] = [0, 0];
+    for (const latencyMs of latenciesMs) {
+      const writes = start(100);
+      scheduler.endBatch(nowMs);
+      nowMs += latencyMs;
+      for (const write of writes) {
+        scheduler.recordCompletion(write, { nowMs: () => nowMs });
+        scheduler.remove(write);
+      }
+      count += writes.length;
+    }
+    return count;
+  }
+
+  test.each([[[2, 300, 300]], [[300, 2, 300, 300, 300]], [[10, 150, 400, 250]]])(
+    'grows with syncs of %j ms',
+    (cycle) => {
+      const world = setUp();
+      world.add('u/a', 4_000, 100_000);
+      const latenciesMs = Array.from({ length: 30 }, (_, i) => cycle[i % cycle.length] ?? 0);
+      expect(runRounds(world, latenciesMs)).toBeGreaterThan(2_000);
+    },
+  );
+
+  test.each([0, 1, 20])('a pause after %i rounds does not raise the time that a write needs', (rounds) => {
+    const world = setUp();
+    world.add('u/a', 4_000);
+    runRounds(world, [...Array<number>(rounds).fill(5), 600_000]);
+    expect(world.scheduler.timeNeededMs(10_000)).toBeLessThan(40);
+  });
 });

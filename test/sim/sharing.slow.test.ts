@@ -5,7 +5,9 @@ import { planOf } from '../../src/sim/plan/generate.js';
 import { runSimulation } from '../../src/sim/run/simulator.js';
 import { iterations } from '../iterations.js';
 
-const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, { shape: 'sharing' }));
+const allPlans = Array.from({ length: 200 }, (_, seed) => planOf(seed, { shape: 'sharing' }));
+const plans = allPlans.filter(({ steady }) => steady?.completesBurst !== true);
+const burstPlans = allPlans.filter(({ steady }) => steady?.completesBurst === true);
 
 test.each([
   ['one bulk writer', 1, true],
@@ -21,4 +23,15 @@ test.each([
       mark,
     ).toBe(true);
   }
+});
+
+test.each([
+  ['uneven syncs', 'diskSpikes', true],
+  ['jitter', 'diskSpikes', false],
+  ['a pause of the leader', 'pause', true],
+  ['a pause of a writer', 'pauseClient', true],
+])('a burst that needs half of its time succeeds in full despite %s', (_name, faultKind, hasFault) => {
+  const chosen = burstPlans.filter(({ faults }) => faults.some(({ kind }) => kind === faultKind) === hasFault);
+  expect(chosen).not.toEqual([]);
+  expect(chosen.slice(0, iterations(8, 1)).flatMap((plan) => runSimulation(plan).violations)).toEqual([]);
 });

@@ -138,7 +138,12 @@ export class WriteScheduler<Item> {
     if (lastStarted === undefined) return;
     this.lastStarted = undefined;
     const cost = this.leaseCostInFlight + this.ordinaryCostInFlight;
-    lastStarted.sample = { sentAtMs: nowMs, cost, isLight: windowCost - lastStarted.cost < windowCostMin };
+    lastStarted.sample = {
+      sentAtMs: nowMs,
+      cost,
+      lightCost: windowCostMin + lastStarted.cost,
+      isLight: windowCost - lastStarted.cost < windowCostMin,
+    };
   }
 
   /** Called before `remove` for a write that the cluster has applied. */

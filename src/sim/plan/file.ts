@@ -215,6 +215,7 @@ const planFields: FieldValidators<Plan> = {
   verdicts: optionalValidator(objectValidator<VerdictGoal>({ noticeMs: validatePositive, resumeMs: validatePositive })),
   steady: optionalValidator(
     objectValidator<AvailabilityGoal>({
+      completesBurst: optionalValidator(validateBoolean),
       quietWaitMsMax: optionalValidator(validatePositive),
       fromMs: validateNonNegative,
       electionsMax: integerRangeValidator(0, planSizeLimits.faults),

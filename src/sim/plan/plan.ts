@@ -201,4 +201,6 @@ export interface AvailabilityGoal {
   readonly silenceMsMax: number;
   /** If set, each request of the first client must succeed within this time, and no leaseholder may lose a lease. */
   readonly quietWaitMsMax?: number;
+  /** If true, every put of a key under `bulk/` must succeed within the safety phase. */
+  readonly completesBurst?: boolean;
 }

@@ -5,6 +5,7 @@
 import type { Violations } from '../checkers/violations.js';
 import type { History } from '../history/history.js';
 import type { AvailabilityGoal } from '../plan/plan.js';
+import { bulkKeyPrefix } from '../plan/scenarios/sharing.js';
 import type { Scheduler } from '../world/scheduler.js';
 
 export interface AvailabilityOptions {
@@ -44,6 +45,7 @@ export class AvailabilityChecker {
       violations.add('steadiness', 'cluster', message);
     }
     if (goal.quietWaitMsMax !== undefined) this.verifySharing(goal.quietWaitMsMax);
+    if (goal.completesBurst === true) this.verifyBurst();
     const { fromUs, lengthMs } = this.findLongestWriteGap();
     if (lengthMs <= goal.silenceMsMax) return;
     const message = `no write was acknowledged for ${Math.floor(lengthMs)} ms from ${fromUs / 1_000} ms on`;
@@ -64,6 +66,15 @@ export class AvailabilityChecker {
       violations.add('steadiness', client, `the request at ${calledUs / 1_000} ms waited for ${waitMs} ms${end}`);
       return;
     }
+  }
+
+  private verifyBurst(): void {
+    const { violations, history } = this.options;
+    const puts = history.operations.filter(({ call }) => call.kind === 'put' && call.key.startsWith(bulkKeyPrefix));
+    const failedCount = puts.filter(({ result }) => result?.kind !== 'written').length;
+    if (failedCount === 0) return;
+    const message = `${failedCount} of the ${puts.length} puts of a burst did not succeed, although it fits its timeout`;
+    violations.add('steadiness', 'cluster', message);
   }
 
   /** The longest time without an acknowledged write. */

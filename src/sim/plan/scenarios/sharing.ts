@@ -1,12 +1,14 @@
 // The simulator scenario for a shared cluster: bulk writers offer more than slow links and disks can take, beside a
 // quiet client and lock holders. Runs without other faults must keep every lease and serve the quiet client promptly.
+// Some runs instead offer a burst that fits its timeout, on uneven disks and after a pause. All of it must succeed.
 
 import type { Prng } from '../../../base/prng.js';
 import { defaultNodeConfig } from '../../../server/config/node-config.js';
-import type { Fault, Route } from '../faults.js';
+import { leaderPlaceholder, type Fault, type Route } from '../faults.js';
 import type { ClientPlan, LeaseholderPlan, Plan, PlannedOperation } from '../plan.js';
 import { killFault, steadyLoad } from './slowness.js';
 
+export const bulkKeyPrefix = 'bulk/';
 const safetyMs = 18_000;
 const locksAtMs = 6_000;
 const bulkAtMs = 8_000;
@@ -14,6 +16,9 @@ const bytesPerSecond = 1_000_000;
 /** The links need twelve seconds for this, which is longer than the bulk writers' timeouts. */
 const bulkBytes = 12 * bytesPerSecond;
 const quietWaitMsMax = 1_500;
+const burstTimeoutMs = 10_000;
+/** The longest sync of a run with a burst, apart from the tail of the jitter. */
+const slowSyncMs = 200;
 
 export function bulkWritersBesideLocks(random: Prng, plan: Plan): Partial<Plan> & Pick<Plan, 'faults'> {
   const machines = plan.machines.slice(0, 3);
@@ -50,16 +55,68 @@ export function bulkWritersBesideLocks(random: Prng, plan: Plan): Partial<Plan> 
   };
   if (random.chance(0.5)) return { ...shared, faults: [throttle, ...planOtherFaults(random, names, writers)] };
   const steady = { fromMs: locksAtMs, electionsMax: 0, silenceMsMax: safetyMs, quietWaitMsMax };
-  return { ...shared, faults: [throttle], steady };
+  if (random.chance(0.5)) return { ...shared, faults: [throttle], steady };
+  const burst = planBurst(random, shared.disk, writers.length, ways);
+  return {
+    ...shared,
+    ...burst,
+    clients: [...base.clients, ...writers.map((writer) => ({ ...writer, timeoutMs: burstTimeoutMs }))],
+    operations: [...base.operations, ...burst.operations],
+    steady: { fromMs: bulkAtMs, electionsMax: 0, silenceMsMax: safetyMs, completesBurst: true },
+  };
+}
+
+/** A burst that needs at most half of the time that its timeout leaves after any pause. */
+function planBurst(
+  random: Prng,
+  times: Plan['disk'],
+  writerCount: number,
+  ways: readonly Route[],
+): Pick<Plan, 'disk' | 'faults' | 'operations'> {
+  const linkBytesPerMs = 3_000;
+  const untilMs = safetyMs;
+  const faults: Fault[] = [
+    { kind: 'throttle', atMs: 0, untilMs, ways, bytesPerSecond: 1_000 * linkBytesPerMs, bufferBytesMax: 1e8 },
+  ];
+  const hasJitter = random.chance(0.3);
+  if (!hasJitter) {
+    // An append is a write and a sync, and each can have a spike.
+    const spikes = { atMs: random.pick([locksAtMs, bulkAtMs]), chance: random.pick([0.2, 0.4, 0.67]) };
+    for (const node of [0, 1, 2])
+      faults.push({ kind: 'diskSpikes', ...spikes, untilMs, node, spikeMs: slowSyncMs / 2 });
+  }
+  const pauseMs = random.pick([0, 400, 2_000]);
+  const pause = { atMs: bulkAtMs + random.integer(0, 1_000), forMs: pauseMs };
+  // A long pause of the leader would cause an election, so that one hits a writer.
+  if (pauseMs > 400) faults.push({ kind: 'pauseClient', ...pause, client: 1 });
+  else if (pauseMs > 0)
+    faults.push({ kind: 'pause', ...pause, node: leaderPlaceholder.position, resume: 'timersFirst' });
+  const valueBytes = 50_000;
+  // The write that opens a session takes one sync, and the last write waits for two.
+  const transferMs = (burstTimeoutMs - pauseMs) / 2 - 3 * slowSyncMs;
+  const operations = Array.from({ length: (transferMs * linkBytesPerMs) / valueBytes }, (_, i) =>
+    bulkWrite(i, writerCount, bulkAtMs, valueBytes),
+  );
+  return { faults, operations, disk: { ...times, syncUsMin: 50, syncUsMean: hasJitter ? 400 * slowSyncMs : 1_000 } };
+}
+
+function bulkWrite(index: number, writerCount: number, atMs: number, valueBytes: number): PlannedOperation {
+  return {
+    atMs,
+    client: 1 + (index % writerCount),
+    kind: 'put',
+    key: bulkKeyPrefix + index,
+    condition: 'any',
+    valueBytes,
+  };
 }
 
 function planBulkWrites(random: Prng, writerCount: number): PlannedOperation[] {
   const valueBytes = random.pick([20_000, 50_000]);
   const spreadMs = random.pick([0, 3_000]);
-  return Array.from({ length: bulkBytes / valueBytes }, (_, i) => {
-    const atMs = bulkAtMs + random.integer(0, spreadMs);
-    return { atMs, client: 1 + (i % writerCount), kind: 'put', key: `bulk/${i}`, condition: 'any', valueBytes };
-  });
+  return Array.from({ length: bulkBytes / valueBytes }, (_, i) =>
+    bulkWrite(i, writerCount, bulkAtMs + random.integer(0, spreadMs), valueBytes),
+  );
 }
 
 /** These faults cause retries, so that one copy of a write may be refused while another is applied. */
