@@ -20,8 +20,8 @@ export const errorCodes = {
   /** The client was closed before or during the call. */
   CLOSED: { retryable: false },
   /**
-   * The client or the node reached a load limit and did not execute the request. Retry after a delay, or
-   * reduce concurrency.
+   * The client or a node reached a load limit. An earlier attempt may have been applied, which `outcome` shows,
+   * so retry a write only if `retryable` is true. Wait first, or reduce concurrency.
    */
   OVERLOADED: { retryable: true },
   /** The node is not the leader. The client handles this by retrying on the leader. */

@@ -52,7 +52,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   usage: 'invalid command line, environment variable, cluster file or argument; a key or value over its limit',
   keyNotFound: 'key not found',
   conflict: 'conflict: the condition did not hold',
-  unavailable: 'unavailable: no quorum, no leader, or a limit reached; try again',
+  unavailable: 'unavailable: no quorum, no leader, or a limit reached; retry unless the outcome is unknown',
   timeout: 'timed out',
   denied: 'denied: the user lacks the right or is no longer accepted, or the resource belongs to another user',
   lockLost: '`lock`: the lock was lost, and the command stopped',
