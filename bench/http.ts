@@ -2,10 +2,11 @@
 // server-sent event watchers. Needs wrk, and etcd in ETCD_BIN or PATH. Takes about 80 s.
 //
 //   npm run bench:run -- http [rates] [watchers] [--seconds 2] [--rounds 3] [--connections 64] [--watchers 1000]
-//                             [--follower] [--no-etcd]
+//                             [--follower] [--no-etcd] [--build DIRECTORY] [--operations put,get]
 //
 // rates: wrk puts and linearizably gets 256-byte values of 1,000 keys, on the leader of three nodes or with
 // `--follower` on a follower. The systems take turns after a warm-up, and the ratio is the median of the rounds.
+// `--build` compares with another built tree instead of etcd.
 // watchers: the growth of one node's resident memory with that many watches, after each has received 20 changes.
 
 import { execFile } from 'node:child_process';
@@ -17,15 +18,9 @@ import { assertDefined } from '../src/base/assert.js';
 import { CpuMeter, measureMemory, type NodeProcess } from '../src/cli/bench/processes.js';
 import { findFreePorts } from '../src/local/local-cluster.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
-import {
-  cleanUpAll,
-  currentLeader,
-  onCleanup,
-  startCluster,
-  startProgram,
-  temporaryDirectory,
-} from '../test/e2e/processes.js';
+import { cleanUpAll, currentLeader, onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
 import { AbortWait, until } from '../test/waiting.js';
+import { startBuild } from './builds.js';
 import { median } from './ratios.js';
 
 const { values, positionals } = parseArgs({
@@ -36,6 +31,8 @@ const { values, positionals } = parseArgs({
     connections: { type: 'string', default: '64' },
     watchers: { type: 'string', default: '1000' },
     follower: { type: 'boolean', default: false },
+    build: { type: 'string' },
+    operations: { type: 'string', default: 'put,get' },
     'no-etcd': { type: 'boolean', default: false },
   },
 });
@@ -56,15 +53,17 @@ interface System {
   request(operation: Operation, key: string): Request;
 }
 
-async function startKvorum(): Promise<System> {
-  const { cluster, client } = await startCluster();
+async function startKvorum(build = '.'): Promise<System> {
+  const { client, endpoints, processes } = await startBuild(build);
   const leader = await currentLeader(client);
   const isTarget = ({ id }: { readonly id: string }): number => Number((id === leader) !== values.follower);
-  const nodes = [...cluster.nodes].sort((a, b) => isTarget(b) - isTarget(a));
+  const nodes = processes
+    .map((node, at) => ({ ...node, address: endpoints[at] }))
+    .sort((a, b) => isTarget(b) - isTarget(a));
   return {
-    name: 'kvorum',
+    name: build === '.' ? 'kvorum' : build,
     url: `http://${nodes[0]?.address}`,
-    processes: nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 })),
+    processes: nodes,
     request: (operation, key) => [operation.toUpperCase(), `/v1/kv/${key}`, operation === 'put' ? value : ''],
   };
 }
@@ -152,10 +151,13 @@ async function writeAllKeys(system: System): Promise<void> {
 }
 
 async function compareRates(): Promise<void> {
-  const systems = [await startKvorum(), ...(values['no-etcd'] ? [] : [await startEtcd()])];
+  const systems = [await startKvorum()];
+  if (values.build !== undefined) systems.push(await startKvorum(values.build));
+  else if (!values['no-etcd']) systems.push(await startEtcd());
   for (const system of systems) await writeAllKeys(system);
   const rows = [['', ...systems.flatMap(({ name }) => [`${name}, per s`, 'CPU µs']), 'ratio']];
   for (const operation of ['put', 'get'] as const) {
+    if (!values.operations.split(',').includes(operation)) continue;
     const rounds: { rate: number; cpuUs: number }[][] = [];
     for (let round = -2; round < Number(values.rounds); round++) {
       const results = [];

@@ -3,7 +3,9 @@
 //
 //   npm run bench:run -- overload [--limit links,cpu] [--seconds 5] [--timeout-ms 2000] [--client DIRECTORY]
 //
-// The capacity is the rate of callers that each wait for their put. Counting starts once the backlog is a timeout old.
+// The capacity is the rate of callers that each wait for their put, with enough callers to saturate the cluster. It is
+// measured before and after each overload, which is repeated if the two differ by more than 15%. Counting starts once
+// the backlog is a timeout old.
 // `--client` uses the client of another built tree. It needs Linux, two cores and `taskset`.
 
 import { randomBytes } from 'node:crypto';
@@ -28,8 +30,11 @@ const seconds = integerParser(1, 600)(values.seconds);
 const timeoutMs = integerParser(100, 60_000)(values['timeout-ms']);
 const setups = [
   { limit: 'links', bytesPerSecond: 6_250_000, valueBytes: 50_000, callers: 32 },
-  { limit: 'cpu', bytesPerSecond: undefined, valueBytes: 8_192, callers: 256 },
+  { limit: 'cpu', bytesPerSecond: undefined, valueBytes: 8_192, callers: 1_024 },
 ];
+const warmUpMs = 10_000;
+const capacityDriftMax = 1.15;
+const attemptsMax = 4;
 
 /** Resolves with `done`, or with the error's code and outcome. */
 type Put = () => Promise<string>;
@@ -45,16 +50,20 @@ function createPut(clients: readonly KvorumClient[], valueBytes: number): Put {
 }
 
 async function measureCapacity(put: Put, callers: number, durationMs: number): Promise<number> {
-  const startMs = performance.now();
+  // The first second fills the queues, and the puts that empty them at the end are not counted either.
+  const startMs = performance.now() + 1_000;
+  const endMs = startMs + durationMs;
   let done = 0;
   const repeat = async (): Promise<void> => {
-    while (performance.now() < startMs + durationMs) if ((await put()) === 'done') done++;
+    while (performance.now() < endMs) {
+      if ((await put()) === 'done' && performance.now() >= startMs && performance.now() < endMs) done++;
+    }
   };
   await Promise.all(Array.from({ length: callers }, repeat));
-  return (1_000 * done) / (performance.now() - startMs);
+  return (1_000 * done) / durationMs;
 }
 
-async function offer(put: Put, capacity: number, factor: number): Promise<string> {
+async function offer(put: Put, capacity: number, factor: number): Promise<{ rate: number; details: string }> {
   const startMs = performance.now();
   const countFromMs = startMs + (timeoutMs * factor) / (factor - 1);
   const endMs = countFromMs + 1_000 * seconds;
@@ -71,9 +80,28 @@ async function offer(put: Put, capacity: number, factor: number): Promise<string
   }
   while (ended < offered) await sleep(5);
   await put();
-  const percent = Math.round((100 * (outcomes['done'] ?? 0)) / seconds / capacity);
   const recoveryMs = Math.round(performance.now() - endMs);
-  return `${factor} times: ${percent}% of the capacity, no backlog after ${recoveryMs} ms, ${JSON.stringify(outcomes)}`;
+  const details = `no backlog after ${recoveryMs} ms, ${JSON.stringify(outcomes)}`;
+  return { rate: (outcomes['done'] ?? 0) / seconds, details };
+}
+
+async function measureOverloads(put: Put, callers: number): Promise<void> {
+  await measureCapacity(put, callers, warmUpMs);
+  let after = await measureCapacity(put, callers, 1_000 * seconds);
+  for (const factor of [2, 5]) {
+    for (let attempt = 1, isSteady = false; !isSteady; attempt++) {
+      if (attempt > attemptsMax)
+        throw new Error(
+          `the capacity changed in each of ${attemptsMax} runs; use a quieter machine, or raise --seconds`,
+        );
+      const before = after;
+      const { rate, details } = await offer(put, before, factor);
+      after = await measureCapacity(put, callers, 1_000 * seconds);
+      isSteady = Math.max(before / after, after / before) <= capacityDriftMax;
+      const result = isSteady ? `${Math.round((200 * rate) / (before + after))}% of the capacity` : 'rejected';
+      console.log(`  ${factor} times: ${result} (${before.toFixed(0)} before, ${after.toFixed(0)} after), ${details}`);
+    }
+  }
 }
 
 console.log(machineName());
@@ -84,10 +112,8 @@ for (const { limit, bytesPerSecond, valueBytes, callers } of setups) {
     const { addresses } = await startDistantKvorum('kvorum', '.', 0, bytesPerSecond);
     pinToCore(1);
     const put = createPut(await connectBuild(values.client, addresses), valueBytes);
-    await measureCapacity(put, callers, 2_000);
-    const capacity = await measureCapacity(put, callers, 1_000 * seconds);
-    console.log(`limited by ${limit}: ${Math.round(capacity)} puts of ${valueBytes} bytes a second`);
-    for (const factor of [2, 5]) console.log(`  ${await offer(put, capacity, factor)}`);
+    console.log(`limited by ${limit}, in puts of ${valueBytes} bytes a second:`);
+    await measureOverloads(put, callers);
   } finally {
     await cleanUpAll();
   }
