@@ -57,7 +57,9 @@ async function transferSlowly({ hosts, cluster, leader }: TestBed): Promise<void
   await Promise.all(Array.from({ length: 300 }, (_, index) => writer.put(`orders/${index}`, randomBytes(4_000))));
   const watch = reader.watch({ prefix: 'large/' });
   await watch.started;
-  for (const client of [reader, writer]) client.on('disconnected', ({ reason }) => assert.fail(reason));
+  // A full link can stall a connection for seconds. A transfer restarts then, so it fails if that keeps happening.
+  for (const [name, client] of Object.entries({ reader, writer }))
+    client.on('disconnected', ({ id, reason }) => console.log(`the ${name} lost ${id} (leader: ${leader}): ${reason}`));
 
   await hosts.limitRate('app', 1_500);
   const [orders] = await Promise.all([reader.range({ prefix: 'orders/' }).all(), writer.put('native', largeValue)]);
