@@ -168,14 +168,24 @@ export class MirrorTarget {
   private commit(
     writes: readonly MirrorWrite[],
     condition: CompareOptions = { key: recordKey, modRevision: this.recordModRevision },
-  ): Promise<TransactionResult> {
-    return this.retrier.retry('target', () =>
-      this.transferTime.measure(estimateBytes(writes), this.env, (shortestTtlMs) => {
-        const nowMs = this.env.nowMs();
+  ): Promise<Pick<TransactionResult, 'succeeded' | 'revision'>> {
+    const { client, env, signal } = this;
+    let wasSent = false;
+    return this.retrier.retry('target', async () => {
+      // On a slow link, an attempt that timed out may still be in transit. Grants for TTLs would wait behind it, and use
+      // up the time of every retry. This read waits instead, and shows whether the step must be sent again at all.
+      if (wasSent) {
+        const { entry, revision } = await client.getWithRevision(recordKey, { signal });
+        if ('modRevision' in condition && condition.modRevision !== (entry?.modRevision ?? 0))
+          return { succeeded: false, revision };
+      }
+      wasSent = true;
+      return this.transferTime.measure(estimateBytes(writes), env, (shortestTtlMs) => {
+        const nowMs = env.nowMs();
         const success = writes.map((write) => toWriteStep(write, nowMs, shortestTtlMs));
-        return this.client.txn({ compare: [condition], success }, { signal: this.signal });
-      }),
-    );
+        return client.txn({ compare: [condition], success }, { signal });
+      });
+    });
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {

@@ -1,11 +1,11 @@
 // Writes that take longer to arrive than their shortest TTL.
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { KvorumError, type Kvorum, type PutStep, type Transaction } from '../../src/client/index.js';
 import type { ClientEngine } from '../../src/client/engine/engine.js';
 import { TtlKeys } from '../../src/client/leases/ttl-keys.js';
 import { OutageRetrier, systemEnv } from '../../src/mirror/outages.js';
-import type { MirrorRecord } from '../../src/mirror/record.js';
+import { encodeRecord, type MirrorRecord } from '../../src/mirror/record.js';
 import { MirrorTarget } from '../../src/mirror/target.js';
 
 test.each([
@@ -60,4 +60,23 @@ test('a mirror gives a due key twice the time that its steps take, and keeps lat
     [10, 55],
     [1, 55],
   ]);
+});
+
+test('a mirror does not resend a step that arrived after its timeout', async () => {
+  const record = {} as MirrorRecord;
+  const entry = { value: encodeRecord(record), modRevision: 7 };
+  const client = {
+    txn: vi.fn().mockRejectedValueOnce(new KvorumError('TIMEOUT', '', { outcome: 'unknown' })),
+    get: () => Promise.resolve(entry),
+    getWithRevision: () => Promise.resolve({ entry, revision: 7 }),
+  };
+  const env = { ...systemEnv, sleep: () => Promise.resolve() };
+  const target = new MirrorTarget(
+    client as unknown as Kvorum,
+    new OutageRetrier(env),
+    env,
+    new AbortController().signal,
+  );
+  await target.write({ writes: [], record });
+  expect([client.txn.mock.calls.length, target.recordModRevision]).toEqual([1, 7]);
 });

@@ -5,7 +5,7 @@ import type { ClusterStatus } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
 import { cleanUpAll, connectTo, onCleanup } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
-import { until } from '../waiting.js';
+import { until, waitTimeoutMs } from '../waiting.js';
 import { buildOf, connectOf, releases } from './builds.js';
 import { MixedCluster } from './cluster.js';
 
@@ -21,7 +21,7 @@ test('clients and members of both versions get the status of every member', asyn
     cluster.start('n3', root),
   ];
   const kv = await connectTo(endpoints);
-  const kvEarlier = await (await connectOf(earlier))({ endpoints });
+  const kvEarlier = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
   onCleanup(() => kvEarlier.close());
   // The HTTP API relays the request to the other members.
   const fetchStatus = async (address = ''): Promise<ClusterStatus> =>
