@@ -44,6 +44,7 @@ const closeCodeUnsupportedData = 1_003;
 const closeReasonBytesMax = 120;
 /** The largest masked ping or pong. More input than this without a complete message is a part of one. */
 const controlFrameBytesMax = 131;
+const uploadPongIntervalMs = 500;
 
 const finalFrameOptions = { binary: true, compress: false, fin: true } as const;
 /** A fragment that does not end its message (RFC 6455 §5.4). */
@@ -71,6 +72,8 @@ export class Link {
   private queuedInputBytes = 0;
   /** `bytesRead` at the last complete message. Bytes after that belong to a partial message. */
   private bytesReadAtMessageEnd = 0;
+  /** When the partial message began, or was last confirmed with a pong. */
+  private uploadConfirmedAtMs: number | undefined;
   /** The remote side is an authenticated member, which exempts the link from the shared buffer budget. */
   isMember = false;
 
@@ -91,6 +94,7 @@ export class Link {
     });
     this.bytesReadAtMessageEnd = options.socket.bytesRead;
     this.webSocket.on('message', (data, isBinary) => this.receive(data as Buffer, isBinary));
+    this.socket.on('data', ({ length }: Buffer) => this.confirmUpload(length));
     // After an error the closing handshake may never finish, so the link ends immediately.
     this.webSocket.on('error', (error) => this.end(error.message));
     this.webSocket.on('close', (code) => this.end(`closed with code ${code}`));
@@ -156,21 +160,20 @@ export class Link {
   /**
    * The periodic liveness check. Pings a link that was silent since the last check, and ends it after
    * `silentChecksMax` silent checks in a row. It counts checks rather than time, because after a process pause
-   * the clock has advanced while the input is still unread. A link that only receives, or is in the middle of a
-   * message, gets an unsolicited pong: on a slow network the sender's ping would be queued after its data and arrive
-   * too late.
+   * the clock has advanced while the input is still unread. A link that only receives gets an unsolicited
+   * pong: on a slow network the sender's ping would be queued after its data and arrive too late.
    */
   checkLiveness(silentChecksMax: number): void {
     // A paused link reads nothing, so its silence means nothing.
     if (this.hasEnded || this.queuedInputBytes > 0) return;
     const received = this.socket.bytesRead;
     if (received !== this.lastBytesRead) {
-      const partBytes = received - Math.max(this.lastBytesRead, this.bytesReadAtMessageEnd);
       this.lastBytesRead = received;
       this.silentCheckCount = 0;
       const { bytesWritten } = this.socket;
-      const needsPong = partBytes > controlFrameBytesMax || bytesWritten === this.sentBytes;
-      if (needsPong && this.webSocket.readyState === this.webSocket.OPEN) this.webSocket.pong();
+      if (bytesWritten === this.sentBytes && this.webSocket.readyState === this.webSocket.OPEN) {
+        this.webSocket.pong();
+      }
       this.sentBytes = bytesWritten;
       return;
     }
@@ -180,6 +183,19 @@ export class Link {
     } else if (this.webSocket.readyState === this.webSocket.OPEN) {
       this.webSocket.ping();
     }
+  }
+
+  /**
+   * Sends pongs while a slow message arrives. Those of `checkLiveness` are too rare for a client, and a busy node
+   * delays them further.
+   */
+  private confirmUpload(chunkBytes: number): void {
+    if (chunkBytes <= controlFrameBytesMax || this.socket.bytesRead === this.bytesReadAtMessageEnd) return;
+    const nowMs = performance.now();
+    this.uploadConfirmedAtMs ??= nowMs;
+    if (nowMs - this.uploadConfirmedAtMs < uploadPongIntervalMs) return;
+    this.uploadConfirmedAtMs = nowMs;
+    if (this.webSocket.readyState === this.webSocket.OPEN) this.webSocket.pong();
   }
 
   private canSend(bytes: number): boolean {
@@ -194,6 +210,7 @@ export class Link {
   private receive(data: Buffer, isBinary: boolean): void {
     if (this.hasEnded) return;
     this.bytesReadAtMessageEnd = this.socket.bytesRead;
+    this.uploadConfirmedAtMs = undefined;
     if (isBinary) {
       this.events.onMessage(this, data);
       return;

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { WebSocketServer, type WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { platform } from '../../src/client/links/platform.js';
 import { WebSocketClient } from '../../src/client/links/web-socket-client.js';
-import { Link } from '../../src/transport/link.js';
 import { until } from '../waiting.js';
+import { startNode, stopAll } from './harness.js';
 
 const part = Buffer.alloc(1_000);
 
@@ -62,17 +62,17 @@ test('a client that only receives sends a pong every second', async () => {
   }
 });
 
-test('a node sends a pong at every check during an upload', async () => {
-  const { webSocket, socket } = await connectPair();
-  const events = { onMessage: vi.fn(), onDrained: vi.fn(), onClosed: vi.fn() };
-  const options = { id: 1, inboundKind: 'client', identity: undefined, bufferedBytesMax: 1_048_576 } as const;
-  const link = new Link({ ...options, webSocket, socket, events });
-  const pong = vi.spyOn(webSocket, 'pong');
-  let { bytesRead } = socket;
-  Object.defineProperty(socket, 'bytesRead', { get: () => bytesRead });
-  for (const check of [1, 2, 3]) {
-    bytesRead += part.length;
-    link.checkLiveness(3);
-    expect(pong).toHaveBeenCalledTimes(check);
-  }
+test('a node sends pongs during an upload, however late its liveness checks are', async () => {
+  onTestFinished(stopAll);
+  const node = await startNode({ limits: { pingIntervalMs: 36_000_000, deadAfterMs: 108_000_000 } });
+  const uploader = new WebSocket(`ws://${node.address}/client`);
+  await once(uploader, 'open');
+  let pongCount = 0;
+  uploader.on('pong', () => pongCount++);
+  await until(() => {
+    uploader.send(part.subarray(0, 200), { fin: false });
+    return pongCount >= 2;
+  }, 'two pongs');
+  expect(uploader.readyState).toBe(WebSocket.OPEN);
+  uploader.terminate();
 });
