@@ -21,6 +21,7 @@ const batchScannedKeysMax = 10_000;
 export async function* copyBatches(
   source: AsyncGenerator<MirroredEntry, void>,
   target: AsyncGenerator<MirroredEntry, void>,
+  linkBytesMax: () => number = () => Infinity,
 ): AsyncGenerator<CopyBatch, void> {
   let writes: MirrorWrite[] = [];
   let bytes = 0;
@@ -38,7 +39,8 @@ export async function* copyBatches(
     bytes += key.length;
     keys++;
     last = key;
-    if (writes.length < batchWritesMax && bytes < batchBytesMax && keys < batchScannedKeysMax) continue;
+    if (writes.length < batchWritesMax && bytes < Math.min(batchBytesMax, linkBytesMax()) && keys < batchScannedKeysMax)
+      continue;
     yield { writes, lastKey: key };
     [writes, bytes, keys, last] = [[], 0, 0, undefined];
   }

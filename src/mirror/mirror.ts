@@ -254,7 +254,11 @@ export class Mirror {
     const found = scanWithRetries(this.retrier, 'target', target, { ...range, after: begun.through, signal });
     const commits: Promise<void>[] = [];
     try {
-      const batches = copyBatches(this.keys.scan('source', wanted.entries), this.keys.scan('target', found));
+      const batches = copyBatches(
+        this.keys.scan('source', wanted.entries),
+        this.keys.scan('target', found),
+        () => this.target.stepBytesMax,
+      );
       for await (const { writes, lastKey } of batches) {
         const commit = this.commit(writes, { ...copying, through: lastKey });
         // A failure is thrown below, when this commit is the oldest.

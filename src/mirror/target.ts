@@ -65,6 +65,11 @@ export class MirrorTarget {
     return entry?.value;
   }
 
+  /** The size of a step that the link carries well within a call's timeout. */
+  get stepBytesMax(): number {
+    return this.transferTime.stepBytesMax;
+  }
+
   /** Whether another step may be written before the earlier ones have ended. */
   get hasCapacity(): boolean {
     return this.hasCapacityAfter(0);

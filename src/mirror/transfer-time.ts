@@ -10,10 +10,17 @@ const initialMsPerByte = 0.01;
 const measuredBytesMin = 16_384;
 /** A transfer that waited for an outage to end must not keep overdue keys for long. */
 const estimateMsMax = 60_000;
+/** A step of the initial copy should take no longer than this. */
+const stepMsMax = 2_000;
 
 export class TransferTime {
   private msPerByte = initialMsPerByte;
   private inFlightBytes = 0;
+
+  /** It is never too small to be measured, so it grows again with the link. */
+  get stepBytesMax(): number {
+    return Math.max(2 * measuredBytesMin, stepMsMax / this.msPerByte);
+  }
 
   /** Calls `send` with the shortest TTL that outlasts this step and those in flight, and learns from its duration. */
   async measure<T>(

@@ -54,6 +54,8 @@ test('a mirror gives a due key twice the time that its steps take, and keeps lat
     value: Buffer.alloc(150_000),
     expiresAtMs,
   }));
+  await target.write({ writes, record: {} as MirrorRecord });
+  expect(target.stepBytesMax).toBeCloseTo(120_000, -4);
   while (durationsMs.length > 0) await target.write({ writes, record: {} as MirrorRecord });
   expect(seconds).toEqual([
     [6, 60],
