@@ -102,7 +102,8 @@ const ttlCalls: Record<string, (kv: Kvorum, ttlMs: number) => Promise<unknown>> 
   },
 };
 
-const ttlRow = 'TTL of a lease, lock or key';
+const ttlRow = 'TTL of a lease or lock';
+const keyTtlCalls = ['put', 'batch', 'transact'];
 const sizeRow = 'transaction size';
 const readRow = '… keys and values read, also by `getMany`';
 const touchRow = '… distinct keys touched';
@@ -254,10 +255,14 @@ const probes: readonly Probe[] = [
     isLocal: true,
     run: async (kv, n) => (await kv.live({ ranges: list(n, (at) => ({ prefix: `r${at}/` })) })).close(),
   },
-  ...Object.entries(ttlCalls).flatMap(([name, run]): Probe[] => [
-    { row: ttlRow, name, step: -1, isLocal: true, run },
-    { row: ttlRow, name, number: 1, isLocal: true, run },
-  ]),
+  ...Object.entries(ttlCalls).flatMap(([name, run]): Probe[] =>
+    keyTtlCalls.includes(name)
+      ? [{ row: 'TTL of a key', name, number: 1, isLocal: true, run }]
+      : [
+          { row: ttlRow, name, step: -1, isLocal: true, run },
+          { row: ttlRow, name, number: 1, isLocal: true, run },
+        ],
+  ),
 ];
 
 /** Rows that no single call exceeds: a large delete is split, history ages, and leases add up over clients. */
@@ -308,7 +313,7 @@ const commands = runnableCommands(await createProgram());
 
 describe('the command line', () => {
   const flags: [command: string, flag: string, row: string, unit: string][] = [
-    ['put', '--ttl', ttlRow, 'ms'],
+    ['put', '--ttl', 'TTL of a key', 'ms'],
     ['lease grant', 'ttl', ttlRow, 'ms'],
     ['lock', '--ttl', ttlRow, 'ms'],
     ['elect', '--ttl', ttlRow, 'ms'],
@@ -319,7 +324,7 @@ describe('the command line', () => {
     const command = commands.find((each) => fullCommandName(each) === name);
     const input = command?.options.find(({ long }) => long === flag) ?? command?.registeredArguments[0];
     const parse = (amount: number): unknown => input?.parseArg?.(`${amount}${unit}`, undefined);
-    const bounds = numbersOf(rowOf(row)[1] ?? '');
+    const bounds = numbersOf(rowOf(row)[1]?.replace('above 0', 'from 1') ?? '');
     for (const [at, bound] of bounds.entries()) {
       expect(parse(bound)).toBe(bound);
       expect(() => parse(at === bounds.length - 1 ? bound + 1 : bound - 1)).toThrow(String(bound));
