@@ -196,7 +196,9 @@ export function parseTtl(text: string): number {
 export function parseKeyTtl(text: string): number {
   const milliseconds = parseMilliseconds(text, Math.ceil);
   if (milliseconds > 0 && milliseconds <= storeLimits.leaseTtlMsMax) return milliseconds;
-  throw new InvalidArgumentError('It must be a duration above 0 and up to 30d, for example 15s, 5m or 12h.');
+  throw new InvalidArgumentError(
+    'It must be a duration above 0 and up to 30d (2592000000 ms), for example 15s, 5m or 12h.',
+  );
 }
 
 /** Returns NaN if the text is not a duration. */
