@@ -32,8 +32,9 @@ test.each(['.ci/run', '.ci/release'])('the workflows run every stage of %s once'
   );
   const called = commands.filter(([program]) => program === script).flatMap(([, ...names]) => names);
   expect(declared.length).toBeGreaterThan(5);
-  // GitHub's runners lack the cgroups that the stages `systemd` and `kubernetes` need.
-  expect(called.sort()).toEqual(declared.filter((name) => name !== 'systemd' && name !== 'kubernetes').sort());
+  // GitHub's runners lack the cgroups that the stages `systemd` and `kubernetes` need, and `network` needs root.
+  const localOnly = ['systemd', 'kubernetes', 'network'];
+  expect(called.sort()).toEqual(declared.filter((name) => !localOnly.includes(name)).sort());
 });
 
 test('the workflows run nothing else, and can only read the repository', () => {
