@@ -611,8 +611,12 @@ export class KvorumClient implements Kvorum {
   async raiseFormat(level: number, options: CallOptions = check.noOptions): Promise<number> {
     const given = check.checkOptions(options, 'raiseFormat');
     check.checkFormatLevel(level);
+    const timeoutMs = check.checkTimeout(given.timeoutMs, this.#timeoutMs);
+    const endMs = this.#engine.nowMs() + timeoutMs;
     const endpoint = requireLeaderAddress(await this.status(given));
-    return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, given)).formatLevel;
+    // A silent member can use up a short timeout, and the leader must still be able to respond.
+    const rest = { ...given, timeoutMs: Math.ceil(Math.max(endMs - this.#engine.nowMs(), timeoutMs / 4)) };
+    return (await this.#callOrThrow<'raiseFormat'>({ kind: 'raiseFormat', level, endpoint }, rest)).formatLevel;
   }
 
   on<Name extends keyof ClientEvents>(name: Name, listener: (event: ClientEvents[Name]) => void): this {

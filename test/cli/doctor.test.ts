@@ -1,9 +1,14 @@
 // The checks of `kvorum doctor`, on constructed observations.
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { estimateClockOffset } from '../../src/cli/doctor/clock-offset.js';
 import { diagnose, diagnosisLines } from '../../src/cli/doctor/diagnosis.js';
-import { isBootstrapping, type NodeObservation, type ClusterObservation } from '../../src/cli/doctor/observation.js';
+import {
+  isBootstrapping,
+  observeCluster,
+  type NodeObservation,
+  type ClusterObservation,
+} from '../../src/cli/doctor/observation.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
 
@@ -318,4 +323,22 @@ test.each<[Values, RegExp[]]>([
     'ok',
     expected.map((pattern) => expect.stringMatching(pattern) as string),
   ]);
+});
+
+test('the test writes and the list of members get only the time that the status has left', async () => {
+  const deadline = { leftMs: 30_000 };
+  const timeOut = () => vi.fn().mockRejectedValue(new KvorumError('TIMEOUT', 'no response'));
+  const client = {
+    status: () => {
+      deadline.leftMs = 7_000;
+      // The invalid address makes the request for metrics fail without a connection.
+      return Promise.resolve({ leader: 'n1', nodes: [{ id: 'n1', address: ':', reachable: true }] });
+    },
+    keepLeaseAlive: timeOut(),
+    members: { list: timeOut() },
+  };
+  const http = { credentials: undefined, token: undefined, timeoutMs: 30_000 };
+  await observeCluster(client as never, http, true, deadline as never);
+  expect(client.keepLeaseAlive).toHaveBeenCalledWith(expect.any(Number), { timeoutMs: 7_000 });
+  expect(client.members.list).toHaveBeenCalledWith({ timeoutMs: 7_000 });
 });

@@ -410,6 +410,17 @@ describe('signals, status, close', () => {
     expect(lost).toMatchObject({ outcome: 'unknown', retryable: false });
   });
 
+  test('the search for the leader counts against the timeout of a format upgrade', async () => {
+    const { client, harness } = setup;
+    const { cluster, world } = harness;
+    const startedMs = world.nowMs;
+    cluster.refuse = (_node, { kind }) =>
+      kind === 'raiseFormat' || (kind === 'status' && world.nowMs < startedMs + 5_000) ? 'drop' : undefined;
+    const error = await setup.error(client.raiseFormat(2, { timeoutMs: 10_000 }));
+    expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
+    expect(world.nowMs - startedMs).toBeCloseTo(10_000, -2);
+  });
+
   test('status lists every member, reachable or not', async () => {
     const { client, harness } = setup;
     await setup.run(client.put('k', 'v'));

@@ -51,10 +51,11 @@ export async function observeCluster(
   deadline: Deadline,
 ): Promise<ClusterObservation> {
   const status = await client.status({ timeoutMs: deadline.leftMs });
-  const options = { ...httpOptions, timeoutMs: deadline.leftMs };
+  const timeoutMs = deadline.leftMs;
+  const options = { ...httpOptions, timeoutMs };
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
-    return { status, nodes, voters: await fetchVoters(client, status), writeProbe: { writeCount: 0 } };
+    return { status, nodes, voters: await fetchVoters(client, status, timeoutMs), writeProbe: { writeCount: 0 } };
   }
   const links = status.nodes.map((node) => ({ node, http: new NodeHttpClient(node.address, options) }));
   try {
@@ -63,10 +64,10 @@ export async function observeCluster(
       links.map(async ({ node, http }) => ({ http, node: await beginObservation(node, http) })),
     );
     const probing =
-      mayProbe && status.leader !== undefined ? sendProbeWrites(client) : Promise.resolve({ writeCount: 0 });
+      mayProbe && status.leader !== undefined ? sendProbeWrites(client, timeoutMs) : Promise.resolve({ writeCount: 0 });
     const [writeProbe, voters, nodes] = await Promise.all([
       probing,
-      fetchVoters(client, status),
+      fetchVoters(client, status, timeoutMs),
       Promise.all(started.map(({ node, http }) => measureNode(node, http, probing))),
     ]);
     return { status, nodes, voters, writeProbe };
@@ -138,11 +139,11 @@ async function scrapeMetrics(http: NodeHttpClient): Promise<MetricSamples> {
  * that does not exist makes every node sync its log, but changes no key and no revision, and needs no
  * permission.
  */
-async function sendProbeWrites(client: KvorumClient): Promise<WriteProbeResult> {
+async function sendProbeWrites(client: KvorumClient, timeoutMs: number): Promise<WriteProbeResult> {
   let writeCount = 0;
   try {
     await repeatMeasurement(async () => {
-      await client.keepLeaseAlive(nonexistentLeaseId).catch((error: unknown) => {
+      await client.keepLeaseAlive(nonexistentLeaseId, { timeoutMs }).catch((error: unknown) => {
         if (!KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
       });
       writeCount++;
@@ -163,9 +164,13 @@ async function repeatMeasurement(action: () => Promise<void>): Promise<void> {
 }
 
 /** Older nodes do not report the voters in their status. Without a quorum, all members are assumed to vote. */
-async function fetchVoters(client: KvorumClient, { voters, leader, nodes }: ClusterStatus): Promise<readonly string[]> {
+async function fetchVoters(
+  client: KvorumClient,
+  { voters, leader, nodes }: ClusterStatus,
+  timeoutMs: number,
+): Promise<readonly string[]> {
   if (voters !== undefined) return voters;
-  const members = leader === undefined ? undefined : await client.members.list().catch(() => undefined);
+  const members = leader === undefined ? undefined : await client.members.list({ timeoutMs }).catch(() => undefined);
   if (members === undefined) return nodes.map(({ id }) => id);
   return members.filter(({ role }) => role !== 'learner' && role !== 'newcomer').map(({ id }) => id);
 }
