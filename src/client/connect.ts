@@ -59,7 +59,7 @@ const leaderProbeRequest: EngineGet = {
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
   // eslint-disable-next-line prefer-rest-params -- A rest parameter would become a part of the public type.
-  if (typeof arguments[1] === 'function') throw unexpectedCallbackError('connect');
+  if (typeof options === 'function' || typeof arguments[1] === 'function') throw unexpectedCallbackError('connect');
   ensureMaskingWorks();
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);

@@ -231,7 +231,6 @@ describe('options', () => {
       [5, '5'],
       ['x', '"x"'],
       [['a:1'], 'an array'],
-      [() => 1, 'a function'],
       [Buffer.from('x'), 'bytes'],
     ];
     for (const [options, message] of wrong) {
@@ -240,6 +239,10 @@ describe('options', () => {
         message: `${name} takes an object of options, not ${message}`,
       });
     }
+    expect(await setup.error(attempt(() => 1))).toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining(`${name} does not take a callback in this position`),
+    });
   });
 
   test('range throws at once', () => {
