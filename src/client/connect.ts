@@ -29,6 +29,8 @@ import { checkTokenOption } from './links/token-source.js';
 import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
 
+ensureMaskingWorks();
+
 /** A read that only a leader with a quorum can serve. Whether the key exists does not matter. */
 const leaderProbeRequest: EngineGet = {
   kind: 'get',
@@ -60,7 +62,6 @@ const leaderProbeRequest: EngineGet = {
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
   // eslint-disable-next-line prefer-rest-params -- A rest parameter would become a part of the public type.
   if (typeof options === 'function' || typeof arguments[1] === 'function') throw unexpectedCallbackError('connect');
-  ensureMaskingWorks();
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);
