@@ -47,15 +47,18 @@ export async function verifyData(target: ScrubTarget, throttle: Throttle): Promi
     await throttle(bytes, busyMs);
     endRead = beginRead();
   };
-  const problem = await scrubStore(path, { findRecordProblem, throttle: throttleBetweenReads }).finally(() =>
-    endRead(),
-  );
-  if (problem === undefined) {
-    // The throttle rejects if the node is stopping, in which case its store may be closed already.
-    await throttle(0, 0);
-    await recordStoreInUse(path, 0);
-    return await verifyLog(target, throttle);
+  let problem: string | undefined;
+  try {
+    problem = await scrubStore(path, { findRecordProblem, throttle: throttleBetweenReads });
+    if (problem === undefined) {
+      // The throttle rejects if the node is stopping, in which case its store may be closed already.
+      await throttleBetweenReads(0, 0);
+      await recordStoreInUse(path, 0);
+    }
+  } finally {
+    endRead();
   }
+  if (problem === undefined) return await verifyLog(target, throttle);
   return new KvorumError('CORRUPT', `the store in ${path} is corrupt: ${problem}`, {
     details: { path, store },
   });
