@@ -1,6 +1,7 @@
 // Estimates how long a step takes to reach the target. The target rejects a whole step if one of its TTL leases ends on
 // the way, so no TTL in it may be shorter than that.
 
+import { KvorumError } from '../client/index.js';
 import { kvLimits } from '../kv/commands.js';
 import type { MirrorEnv } from './outages.js';
 
@@ -32,10 +33,17 @@ export class TransferTime {
     const bytes = (this.inFlightBytes += stepBytes);
     const estimateMs = Math.min(estimateMsMax, Math.ceil(2 * bytes * this.msPerByte));
     try {
-      return await send(Math.max(kvLimits.leaseTtlMsMin, estimateMs));
+      const result = await send(Math.max(kvLimits.leaseTtlMsMin, estimateMs));
+      if (bytes >= measuredBytesMin) this.msPerByte = (clock.nowMs() - startedMs) / bytes;
+      return result;
+    } catch (error) {
+      // A failure shows only a lower bound. A step without a response may still be in transit, so the estimate doubles.
+      const mayBeInTransit = KvorumError.is(error) && error.outcome !== 'none';
+      const durationMs = Math.max(clock.nowMs() - startedMs, mayBeInTransit ? estimateMs : 0);
+      if (bytes >= measuredBytesMin) this.msPerByte = Math.max(this.msPerByte, durationMs / bytes);
+      throw error;
     } finally {
       this.inFlightBytes -= stepBytes;
-      if (bytes >= measuredBytesMin) this.msPerByte = (clock.nowMs() - startedMs) / bytes;
     }
   }
 }
