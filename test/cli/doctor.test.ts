@@ -134,6 +134,11 @@ test.each<[string, Changes, RegExp[]]>([
   ['an event-loop delay with fast fsyncs', { metrics: delay(0.18) }, []],
   ['one slow fsync', { metrics: syncs(1e6 + 20, 1_000.2, 1) }, []],
   ['repeated slow fsyncs', { metrics: syncs(1e6 + 20, 1_000.4, 2) }, [/^warning fsync n1/]],
+  [
+    'the idle disk of a node that is cut off',
+    { metrics: { ...syncs(1e6, 1_000), kvorum_storage_call_pending_seconds: 0 } },
+    [/^critical fsync n1 .* its disk is idle, .* leader Check the network/],
+  ],
   ['a stalled disk', { metrics: syncs(1e6, 1_000) }, [/^critical fsync n1 completed no fsync/]],
   [
     'a hung disk that lets no test write commit',

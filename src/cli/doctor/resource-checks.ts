@@ -73,13 +73,19 @@ export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResu
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && writeProbe.writeCount > 1 && state === 'running') {
       const starvation = describeCpuStarvation(metrics, meanSyncMsCritical);
-      const cause = starvation ?? 'its disk is stalled, or it receives no entries from the leader';
+      // A stalled disk would have a pending call. Older releases do not report one.
+      const isDiskIdle = metrics.value('kvorum_storage_call_pending_seconds') === 0;
+      const [cause, advice] =
+        starvation !== undefined
+          ? [starvation, cpuStarvationAdvice]
+          : isDiskIdle
+            ? ['its disk is idle, so it receives no entries from the leader', 'Check the network to the leader.']
+            : [
+                'its disk is stalled, or it receives no entries from the leader',
+                `${slowDiskAdvice} If the disk is idle, check the network to the leader.`,
+              ];
       const message = `completed no fsync while the cluster committed ${writeProbe.writeCount} writes: ${cause}`;
-      const advice =
-        starvation === undefined
-          ? `${slowDiskAdvice} If the disk is idle, check the network to the leader.`
-          : cpuStarvationAdvice;
-      return { measurement: 'stalled', problems: [criticalProblem(message, advice)] };
+      return { measurement: isDiskIdle ? 'idle' : 'stalled', problems: [criticalProblem(message, advice)] };
     }
     const isRecent = recent.count >= (writeProbe.writeCount > 0 ? 1 : fsyncSamplesWithoutProbeMin);
     const { count, slowCount, totalMs } = isRecent ? recent : fsyncStatsBetween(metrics);
