@@ -4,8 +4,8 @@
 import type { Millis } from '../env.js';
 
 const samplesMax = 12;
-/** The rate of a stage may vary by this factor before the difference counts as a stall. */
-const rateTolerance = 2;
+/** The rate of a busy CPU varies severalfold, so only a difference beyond this factor counts as a stall. */
+const rateTolerance = 8;
 
 interface LatencySample {
   readonly latencyMs: Millis;
@@ -24,11 +24,12 @@ export class RecentLatencies {
   lastSampleAtMs: Millis = -Infinity;
   private readonly samples: LatencySample[] = [];
 
-  /**
-   * Returns false, and ignores the write, if it was in flight together with the previous sample. `stallMs` is what is
-   * already known of its stall.
-   */
-  add(sentAtMs: Millis, cost: number, nowMs: Millis, stallMs: Millis = 0): boolean {
+  get newestMs(): Millis {
+    return this.samples.at(-1)?.latencyMs ?? 0;
+  }
+
+  /** Returns false, and ignores the write, if it was in flight together with the previous sample. */
+  add(sentAtMs: Millis, cost: number, nowMs: Millis): boolean {
     if (sentAtMs < this.lastSampleAtMs) return false;
     this.lastSampleAtMs = nowMs;
     const { samples } = this;
@@ -38,7 +39,7 @@ export class RecentLatencies {
       const explainedMs = (rateTolerance * latencyMs * earlier.cost) / cost;
       earlier.stallMs = Math.max(earlier.stallMs, earlier.latencyMs - explainedMs);
     }
-    if (samples.push({ latencyMs, cost, stallMs }) > samplesMax) samples.shift();
+    if (samples.push({ latencyMs, cost, stallMs: 0 }) > samplesMax) samples.shift();
     if (samples.length > 1) this.recurringMs = this.secondLongest((sample) => sample.latencyMs);
     this.recurringStallMs = this.secondLongest((sample) => sample.stallMs);
     return true;

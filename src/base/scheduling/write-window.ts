@@ -10,8 +10,6 @@ export interface WindowSettings {
   /** A write in flight should take at most this many unloaded round trips, plus `delayMs`. */
   readonly roundTrips: number;
   readonly delayMs: Millis;
-  /** Replaces `roundTrips` from the start of a burst until a real queue has formed. Default: no such probe. */
-  readonly probeRoundTrips?: number;
 }
 
 /** The state of the window when a timed write was sent. */
@@ -27,8 +25,14 @@ export interface WindowSample {
 
 /** One sample justifies at most this multiple of the cost that was in flight. */
 const growthFactorMax = 4;
+/** Behind slow syncs, even a small window meets the usual target and would hardly grow, so a probe adds these. */
+const probeRoundTrips = 2;
+/** Shorter round trips open the window soon enough without a probe, and a busy CPU is easily mistaken for them. */
+const probeRoundTripMsMin = 125;
 /** A write that takes this multiple of the target shows a real queue, which ends the probe. */
 const probeEndFactor = 1.5;
+/** A probe has opened the window if it leaves this multiple of the smallest one. */
+const openedFactor = 8;
 /** The window shrinks only to the best sample of this time plus a round trip, so one pause does not collapse it. */
 const periodMs = 100;
 /** A drain costs about two round trips of throughput, so drains are this long and this many round trips apart. */
@@ -39,16 +43,16 @@ export class WriteWindow {
   private readonly settings: WindowSettings;
   /** The latencies of light samples, which show the unloaded round trip. */
   private readonly lightLatencies = new RecentLatencies();
-  /** The latencies of all samples. They include time in queues, so they are an upper bound of the round trip. */
+  /** The latencies of all samples. They show stalls, and tell a pause from a lasting delay. */
   private readonly allLatencies = new RecentLatencies();
   /** The cost that may be in flight outside a drain. It is always within the bounds of the settings. */
   private size: number;
-  /** The window is held at its minimum until a light sample agrees with the round trip. */
+  /** The window is held at its minimum until a light sample has checked the round trip. */
   private isDraining = false;
-  /** The target is raised to `probeRoundTrips`. A light load or a much longer round trip sets it; a real queue clears it. */
+  /** A long round trip is believed at once, and the target is raised, until a real queue forms. */
   private isProbing = false;
-  /** The time of a write with nothing ahead of it, when it meets a slow sync. It is 0 before the first sample. */
-  private roundTripMs: Millis = 0;
+  /** The time of a write with nothing ahead of it. It is 0 before the first sample. */
+  private unloadedMs: Millis = 0;
   /** The moving average of the latency, without the writes that a pause delayed. */
   private smoothedLatencyMs: Millis = 0;
   /** The moving average of the distance of those latencies from `smoothedLatencyMs`. */
@@ -90,17 +94,18 @@ export class WriteWindow {
     const latencyMs = nowMs - sample.sentAtMs;
     if (this.unansweredMs > 0) this.recoveredAtMs = nowMs;
     this.unansweredMs = 0;
-    if (!sample.isLight && latencyMs > probeEndFactor * this.targetLatencyMs) this.isProbing = false;
+    if (!sample.isLight && latencyMs > probeEndFactor * this.targetLatencyMs) this.endProbe(sample);
     if (sample.sentAtMs >= this.recoveredAtMs) this.updateRoundTrip(sample, latencyMs, nowMs);
     this.updateLatency(latencyMs);
-    const { probeRoundTrips = 0, delayMs } = this.settings;
-    const targetLatencyMs = this.isProbing ? probeRoundTrips * this.roundTripMs + delayMs : this.targetLatencyMs;
-    const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / latencyMs));
+    const targetLatencyMs = this.targetLatencyMs + (this.isProbing ? probeRoundTrips * this.roundTripMs : 0);
+    // A write that is acknowledged together with older ones overstates the rate, and a probe would multiply that error.
+    const spanMs = this.isProbing ? Math.max(latencyMs, this.allLatencies.newestMs) : latencyMs;
+    const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / spanMs));
     this.size = Math.max(this.size, justified);
     this.bestLimitInPeriod = Math.max(this.bestLimitInPeriod, justified);
     this.wasLateInPeriod ||= latencyMs > targetLatencyMs && !sample.isLight;
     if (sample.sentAtMs < this.periodStartMs + periodMs) return;
-    if (this.wasLateInPeriod) this.shrink();
+    if (this.wasLateInPeriod) this.size = this.bestLimitInPeriod;
     this.periodStartMs = nowMs;
     this.bestLimitInPeriod = 0;
     this.wasLateInPeriod = false;
@@ -114,6 +119,7 @@ export class WriteWindow {
 
   /** A backlog yields no light samples, so a round trip that was measured too long would never be corrected. */
   onBacklog(nowMs: Millis): void {
+    if (this.isProbing) return;
     const { roundTripMs, lightLatencies, settings } = this;
     const intervalMs = Math.max(drainIntervalMsMin, drainIntervalRoundTrips * roundTripMs);
     if (roundTripMs > settings.delayMs && nowMs - lightLatencies.lastSampleAtMs > intervalMs) this.isDraining = true;
@@ -123,39 +129,36 @@ export class WriteWindow {
     return this.settings.roundTrips * this.roundTripMs + this.settings.delayMs;
   }
 
-  private get mayProbe(): boolean {
-    return this.settings.probeRoundTrips !== undefined;
+  /** The time of a write with nothing ahead of it, when it meets a slow sync. */
+  private get roundTripMs(): Millis {
+    return Math.max(this.unloadedMs, this.allLatencies.recurringStallMs);
   }
 
-  private shrink(): void {
-    // A window just above the minimum would yield no light samples, and so hide a round trip that has grown.
-    this.size = this.bestLimitInPeriod < 2 * this.settings.costMin ? this.clamp(0) : this.bestLimitInPeriod;
-    // The lower bound from which a probe starts would hide it too.
-    if (this.mayProbe && !this.isProbing)
-      this.isDraining ||= this.isMuchLonger(this.roundTripMs, this.lightLatencies.recurringMs ?? 0);
+  /** A probe that has not opened the window may have assumed too short a round trip, so a drain measures it. */
+  private endProbe({ lightCost }: WindowSample): void {
+    const isAssumed = this.isProbing && this.isMuchLonger(this.unloadedMs, this.lightLatencies.recurringMs ?? 0);
+    this.isDraining ||= isAssumed && this.size < openedFactor * lightCost;
+    this.isProbing = false;
   }
 
-  /** Only light samples and stalls raise the estimate, or the window's own queue would justify an ever larger window. */
+  /** Time in the window's own queue must not raise the estimate, or it would justify an ever larger window. */
   private updateRoundTrip(
     { sentAtMs, cost, isLight, lightCost }: WindowSample,
     latencyMs: Millis,
     nowMs: Millis,
   ): void {
-    const { allLatencies, lightLatencies, mayProbe } = this;
-    // A light write would have taken at least this long. A probe starts from that, without waiting for light samples.
-    const shareMs = mayProbe ? latencyMs * Math.min(1, lightCost / cost) : 0;
-    allLatencies.add(sentAtMs, cost, nowMs, shareMs);
-    const isMeasurement = isLight && lightLatencies.add(sentAtMs, cost, nowMs);
-    const lightMs = lightLatencies.recurringMs ?? (isMeasurement ? latencyMs : this.roundTripMs);
-    const boundedMs = Math.min(lightMs, allLatencies.recurringMs ?? Infinity);
-    const roundTripMs = Math.max(boundedMs, allLatencies.recurringStallMs, shareMs);
-    this.isProbing ||= mayProbe && roundTripMs > this.targetLatencyMs;
-    this.roundTripMs = roundTripMs;
-    if (!isMeasurement) return;
-    const isSlower = this.isMuchLonger(latencyMs, lightMs);
-    this.isProbing ||= mayProbe && (isSlower || !this.isDraining);
-    // A sample that disagrees may be one pause or one lucky sync, so the drain goes on to take another.
-    if (!this.isDraining || isSlower || this.isMuchLonger(lightMs, latencyMs)) return;
+    this.allLatencies.add(sentAtMs, cost, nowMs);
+    const isMeasurement = isLight && this.lightLatencies.add(sentAtMs, cost, nowMs);
+    // A light write in this one's place would have taken between `lowerBoundMs` and `latencyMs`.
+    const lowerBoundMs = latencyMs * Math.min(1, lightCost / cost);
+    const mayProbe = lowerBoundMs > this.targetLatencyMs || (isMeasurement && !this.isDraining);
+    this.isProbing ||= mayProbe && lowerBoundMs > probeRoundTripMsMin;
+    if (isMeasurement) this.unloadedMs = this.lightLatencies.recurringMs ?? latencyMs;
+    if (this.isProbing) this.unloadedMs = Math.max(this.unloadedMs, lowerBoundMs);
+    // One fast sync among slow ones should not end a probe.
+    this.unloadedMs -= Math.max(0, this.unloadedMs - latencyMs) / (this.isProbing ? 4 : 1);
+    this.isProbing &&= this.roundTripMs > probeRoundTripMsMin / 2;
+    if (!isMeasurement || !this.isDraining) return;
     this.isDraining = false;
     // The whole window would now be sent at once, and its last write would exceed the target.
     this.size = this.bestLimitInPeriod = this.clamp(this.size / 2);

@@ -46,16 +46,12 @@ export interface ProposalsOptions {
 /** Bytes per proposal. Syncing and replicating it must take much less than an election timeout. */
 const proposalBytesMax = 2 * 1_048_576;
 
-/**
- * It allows two round trips, because an entry may reach a follower that has just begun to sync the previous one. Behind
- * slow syncs, even a small window meets that target and would hardly grow, so a burst starts with a higher one.
- */
+/** It allows two round trips, because an entry may reach a follower that has just begun to sync the previous one. */
 export const proposalWindow: WindowSettings = {
   costMin: 64 * 1_024,
   costMax: 32 * 1_048_576,
   roundTrips: 2,
   delayMs: 20,
-  probeRoundTrips: 6,
 };
 
 const queueFullMessage = 'this node has reached its limit of pending writes; send fewer at a time';
