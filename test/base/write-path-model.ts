@@ -13,7 +13,7 @@ export interface Conditions {
 }
 
 interface Write {
-  readonly caller: string;
+  readonly caller: string | undefined;
   readonly cost: number;
   onDone(): void;
 }
@@ -32,8 +32,9 @@ export class WritePathModel {
   /** Returns a function that writes through `senderCount` schedulers: 1 for a client, and 2 with a relay. */
   connect(caller: string, senderCount: number): (cost: number, onDone: () => void) => void {
     let stage = this.leader;
-    for (let i = 0; i < senderCount; i++) stage = this.scheduled(new WriteScheduler(senderWindow), this.hop(stage));
-    return (cost, onDone) => stage([{ caller, cost, onDone }]);
+    for (let i = 0; i < senderCount; i++)
+      stage = this.scheduled(new WriteScheduler(senderWindow), this.hop(caller, stage));
+    return (cost, onDone) => stage([{ caller: undefined, cost, onDone }]);
   }
 
   at(atMs: number, run: () => void): void {
@@ -85,12 +86,12 @@ export class WritePathModel {
     };
   }
 
-  private hop(next: Stage): Stage {
+  private hop(caller: string, next: Stage): Stage {
     let freeAtMs = 0;
     return (writes) => {
       for (const write of writes) {
         freeAtMs = Math.max(freeAtMs, this.nowMs) + write.cost / hopCostPerMs;
-        this.at(Math.ceil(freeAtMs), () => next([write]));
+        this.at(Math.ceil(freeAtMs), () => next([{ ...write, caller }]));
       }
     };
   }

@@ -17,9 +17,9 @@ function setUp(senderCount: number, conditions: Conditions) {
 
 describe.each([
   ["the leader's log", 1, true, 23],
-  ["the leader's log through a relay", 2, true, 23],
+  ["the leader's log through a relay", 2, true, 28],
   ["a follower's log", 1, false, 16],
-  ["a follower's log through a relay", 2, false, 16],
+  ["a follower's log through a relay", 2, false, 23],
 ])('a burst of 15 full proposals to %s', (_name, senderCount, isLeaderLog, syncsMax) => {
   test.each([[[300]], [[500]], [[100, 500]], [[2, 300, 300]], [[300, 2, 2]]])(
     'needs few slow syncs when they turn to %j ms',

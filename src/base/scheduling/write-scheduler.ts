@@ -22,6 +22,7 @@ export const senderWindow: WindowSettings = {
   costMax: 32 * 1_048_576,
   roundTrips: 3,
   delayMs: 50,
+  isSender: true,
 };
 
 /** A write and its state in a scheduler. */
@@ -51,6 +52,7 @@ export class ScheduledWrite<Item> implements WriteShare {
 export class WriteScheduler<Item> {
   readonly window: WriteWindow;
   private readonly windowCostMin: number;
+  private readonly isSender: boolean;
   private readonly leaseLane = new Lane<ScheduledWrite<Item>>();
   private readonly ordinaryLane = new Lane<ScheduledWrite<Item>>();
   private leaseCostInFlight = 0;
@@ -62,6 +64,7 @@ export class WriteScheduler<Item> {
 
   constructor(settings: WindowSettings) {
     this.window = new WriteWindow(settings);
+    this.isSender = settings.isSender === true;
     this.windowCostMin = Math.min(settings.costMin, settings.costMax);
   }
 
@@ -142,6 +145,7 @@ export class WriteScheduler<Item> {
       sentAtMs: nowMs,
       cost,
       lightCost: windowCostMin + lastStarted.cost,
+      isCautious: this.isSender && lastStarted.caller !== undefined,
       isLight: windowCost - lastStarted.cost < windowCostMin,
     };
   }

@@ -10,6 +10,8 @@ export interface WindowSettings {
   /** A write in flight should take at most this many unloaded round trips, plus `delayMs`. */
   readonly roundTrips: number;
   readonly delayMs: Millis;
+  /** The writes of other connections get only a cautious probe. On a slow link, they would all wait behind a full one. */
+  readonly isSender?: boolean;
 }
 
 /** The state of the window when a timed write was sent. */
@@ -21,6 +23,8 @@ export interface WindowSample {
   readonly isLight: boolean;
   /** The cost that the smallest window would have had in flight. */
   readonly lightCost: number;
+  /** Only a light sample starts a probe, and the probe does not raise the target. */
+  readonly isCautious: boolean;
 }
 
 /** One sample justifies at most this multiple of the cost that was in flight. */
@@ -97,7 +101,8 @@ export class WriteWindow {
     if (!sample.isLight && latencyMs > probeEndFactor * this.targetLatencyMs) this.endProbe(sample);
     if (sample.sentAtMs >= this.recoveredAtMs) this.updateRoundTrip(sample, latencyMs, nowMs);
     this.updateLatency(latencyMs);
-    const targetLatencyMs = this.targetLatencyMs + (this.isProbing ? probeRoundTrips * this.roundTripMs : 0);
+    const probeMs = this.isProbing && !sample.isCautious ? probeRoundTrips * this.roundTripMs : 0;
+    const targetLatencyMs = this.targetLatencyMs + probeMs;
     // A write that is acknowledged together with older ones overstates the rate, and a probe would multiply that error.
     const spanMs = this.isProbing ? Math.max(latencyMs, this.allLatencies.newestMs) : latencyMs;
     const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / spanMs));
@@ -143,7 +148,7 @@ export class WriteWindow {
 
   /** Time in the window's own queue must not raise the estimate, or it would justify an ever larger window. */
   private updateRoundTrip(
-    { sentAtMs, cost, isLight, lightCost }: WindowSample,
+    { sentAtMs, cost, isLight, lightCost, isCautious }: WindowSample,
     latencyMs: Millis,
     nowMs: Millis,
   ): void {
@@ -151,8 +156,9 @@ export class WriteWindow {
     const isMeasurement = isLight && this.lightLatencies.add(sentAtMs, cost, nowMs);
     // A light write in this one's place would have taken between `lowerBoundMs` and `latencyMs`.
     const lowerBoundMs = latencyMs * Math.min(1, lightCost / cost);
-    const mayProbe = lowerBoundMs > this.targetLatencyMs || (isMeasurement && !this.isDraining);
-    this.isProbing ||= mayProbe && lowerBoundMs > probeRoundTripMsMin;
+    const mayProbe = isMeasurement || !isCautious;
+    const isProbeDue = lowerBoundMs > this.targetLatencyMs || (isMeasurement && !this.isDraining);
+    this.isProbing ||= mayProbe && isProbeDue && lowerBoundMs > probeRoundTripMsMin;
     if (isMeasurement) this.unloadedMs = this.lightLatencies.recurringMs ?? latencyMs;
     if (this.isProbing) this.unloadedMs = Math.max(this.unloadedMs, lowerBoundMs);
     // One fast sync among slow ones should not end a probe.
