@@ -3,9 +3,10 @@
 import { describe, expect, test } from 'vitest';
 import { WritePathModel, type Conditions } from './write-path-model.js';
 
-/** Connects a writer whose windows have seen only fast syncs, and then changes the conditions. */
-function setUp(senderCount: number, conditions: Conditions) {
+/** Connects a writer whose windows have seen only syncs of `earlierSyncMs`, and then changes the conditions. */
+function setUp(senderCount: number, conditions: Conditions, earlierSyncMs = 2) {
   const model = new WritePathModel();
+  model.conditions.syncMs = () => earlierSyncMs;
   const write = model.connect('bulk', senderCount);
   for (let i = 0; i < 12; i++) {
     write(600, () => undefined);
@@ -37,6 +38,15 @@ describe.each([
       expect(slowSyncCount).toBeLessThanOrEqual(syncsMax);
     },
   );
+});
+
+test('a burst needs few syncs when their time only doubles', () => {
+  let syncCount = 0;
+  const syncMs = (): number => (syncCount++, 300);
+  const { model, write } = setUp(1, { costPerMs: () => 20_000, syncMs, isLeaderLog: true }, 150);
+  for (let i = 0; i < 300; i++) write(100_000, () => undefined);
+  model.run();
+  expect(syncCount).toBeLessThanOrEqual(23);
 });
 
 /** A repeatable number from 0 to 1 for each integer. */

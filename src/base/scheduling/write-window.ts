@@ -33,6 +33,8 @@ const growthFactorMax = 4;
 const probeRoundTrips = 2;
 /** Shorter round trips open the window soon enough without a probe, and a busy CPU is easily mistaken for them. */
 const probeRoundTripMsMin = 125;
+/** A round trip that has grown by this factor starts a probe. */
+const probeStartFactor = 1.5;
 /** A write that takes this multiple of the target shows a real queue, which ends the probe. */
 const probeEndFactor = 1.5;
 /** A probe has opened the window if it leaves this multiple of the smallest one. */
@@ -157,7 +159,7 @@ export class WriteWindow {
     // A light write in this one's place would have taken between `lowerBoundMs` and `latencyMs`.
     const lowerBoundMs = latencyMs * Math.min(1, lightCost / cost);
     const mayProbe = isMeasurement || !isCautious;
-    const isProbeDue = lowerBoundMs > this.targetLatencyMs || (isMeasurement && !this.isDraining);
+    const isProbeDue = lowerBoundMs > probeStartFactor * this.roundTripMs || (isMeasurement && !this.isDraining);
     this.isProbing ||= mayProbe && isProbeDue && lowerBoundMs > probeRoundTripMsMin;
     if (isMeasurement) this.unloadedMs = this.lightLatencies.recurringMs ?? latencyMs;
     if (this.isProbing) this.unloadedMs = Math.max(this.unloadedMs, lowerBoundMs);
