@@ -25,7 +25,7 @@ interface DirectoryRule {
 const storeLimits = 'src/kv/commands.ts';
 const formatLevels = 'src/kv/format-level.ts';
 const clientEntries = ['src/client/index.ts', 'src/client/internal.ts'];
-const accessFormat = ['model', 'validation', 'encoding', 'intervals'].map((name) => `src/kv/access/${name}.ts`);
+const accessFormat = ['model', 'validation', 'encoding'].map((name) => `src/kv/access/${name}.ts`);
 const restoreRules = ['backup/access', 'backup/integrity', 'revision-gaps', 'state-hash'].map(
   (name) => `src/kv/${name}.ts`,
 );

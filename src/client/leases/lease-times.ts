@@ -2,7 +2,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { idempotencyRecordSpan } from '../../kv/access/intervals.js';
+import { idempotencyRecordSpan } from '../../kv/access/model.js';
 import type { LeaseId } from '../../kv/commands.js';
 import { commandLevels } from '../../kv/format-level.js';
 import type { LeaseTimesRequest } from '../../wire/clients/requests.js';

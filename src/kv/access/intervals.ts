@@ -3,20 +3,10 @@
 
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KeySpan } from '../commands.js';
-import type { Grant } from './model.js';
+import { reservedSpan, type Grant } from './model.js';
 
-/** Keys that kvorum itself writes. A grant covers them only if it begins with this prefix or covers all keys. */
-const reservedSpan = { start: 'kvorum/', end: 'kvorum0' } as const;
 /** The smallest possible key, since keys are never empty. */
 const firstKey = '\0';
-
-/**
- * The keys under which a user's retried HTTP requests are recorded. Every user may read its own
- * records; server/access/request-records.ts has the rules for writing them.
- */
-export function idempotencyRecordSpan(user: string): { readonly start: ByteString; readonly end: ByteString } {
-  return { start: `${reservedSpan.start}requests/${user}/`, end: `${reservedSpan.start}requests/${user}0` };
-}
 
 /** The ranges that a grant covers: none, one, or the two around the reserved keys. */
 export function coveredSpans(grant: Grant): KeySpan[] {

@@ -182,3 +182,14 @@ export function principalToUserName(principal: ByteString | undefined): string |
   const nameAt = principal.lastIndexOf('/') + 1;
   return principal.endsWith('/user/', nameAt) ? principal.slice(nameAt) : undefined;
 }
+
+/** Keys that kvorum itself writes. A grant covers them only if it begins with this prefix or covers all keys. */
+export const reservedSpan = { start: 'kvorum/', end: 'kvorum0' } as const;
+
+/**
+ * The keys under which a user's retried HTTP requests are recorded. Every user may read its own
+ * records; server/access/request-records.ts has the rules for writing them.
+ */
+export function idempotencyRecordSpan(user: string): { readonly start: ByteString; readonly end: ByteString } {
+  return { start: `${reservedSpan.start}requests/${user}/`, end: `${reservedSpan.start}requests/${user}0` };
+}

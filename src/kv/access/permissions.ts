@@ -2,7 +2,7 @@
 // affects a result.
 
 import type { KeySpan, PrincipalName } from '../commands.js';
-import { IntervalSet, idempotencyRecordSpan, coveredSpans } from './intervals.js';
+import { IntervalSet, coveredSpans } from './intervals.js';
 import {
   accessLimits,
   rootRole,
@@ -11,6 +11,7 @@ import {
   type Role,
   type User,
   type AdminVerb,
+  idempotencyRecordSpan,
 } from './model.js';
 
 /** The union of a user's roles. */

@@ -3,7 +3,8 @@
 // because revoking it deletes them.
 
 import type { ByteString } from '../../base/bytes.js';
-import { idempotencyRecordSpan, type IntervalSet } from '../access/intervals.js';
+import type { IntervalSet } from '../access/intervals.js';
+import { idempotencyRecordSpan } from '../access/model.js';
 import type { ApplyContext } from '../apply-context.js';
 import type { LeaseId, PrincipalName } from '../commands.js';
 import type { Tables } from '../tables/index.js';

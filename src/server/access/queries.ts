@@ -1,8 +1,14 @@
 // Builds the responses that read the access table: its pages, `whoami` and `explainAccess`.
 
 import { assertNever } from '../../base/assert.js';
-import { overlaps, idempotencyRecordSpan, coveredSpans } from '../../kv/access/intervals.js';
-import { rootRole, principalToUserName, type AccessView, type User } from '../../kv/access/model.js';
+import { overlaps, coveredSpans } from '../../kv/access/intervals.js';
+import {
+  rootRole,
+  principalToUserName,
+  type AccessView,
+  type User,
+  idempotencyRecordSpan,
+} from '../../kv/access/model.js';
 import { explainedGrantsMax, listedCallersMax, type CallerSummary } from '../../wire/clients/access.js';
 import type { ExplainAccessRequest, ListAccessRequest, WhoamiRequest } from '../../wire/clients/requests.js';
 import type { AccessExplanation, AccessPage, IdentityResponse } from '../../wire/clients/responses.js';

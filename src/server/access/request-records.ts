@@ -3,7 +3,7 @@
 // is small, and is deleted after a few hours, so it cannot be used to store data.
 
 import type { ByteString } from '../../base/bytes.js';
-import { idempotencyRecordSpan } from '../../kv/access/intervals.js';
+import { idempotencyRecordSpan } from '../../kv/access/model.js';
 import type { UserPermissions } from '../../kv/access/permissions.js';
 import type { KeySpan, PutOperation } from '../../kv/commands.js';
 

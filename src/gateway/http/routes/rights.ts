@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { asBuffer, fromByteString, type ByteString } from '../../../base/bytes.js';
-import { idempotencyRecordSpan } from '../../../kv/access/intervals.js';
+import { idempotencyRecordSpan } from '../../../kv/access/model.js';
 import type { UserPermissions } from '../../../kv/access/permissions.js';
 import type { KeySpan } from '../../../kv/commands.js';
 import { displayName } from '../authenticate.js';
