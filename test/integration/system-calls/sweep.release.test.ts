@@ -23,7 +23,7 @@ const requiredFaults: Record<keyof typeof operations, readonly FaultName[]> = {
   range: commonFaults,
   'reverse range': commonFaults,
   count: commonFaults,
-  watch: commonFaults,
+  watch: ['open', 'shortage', 'read', 'write', 'fsync'],
   backup: [...commonFaults, 'read'],
   write: commonFaults,
   'bulk write': allFaults,

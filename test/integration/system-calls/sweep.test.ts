@@ -10,7 +10,8 @@ type OperationName = keyof typeof operations;
 
 const shortForm: readonly [OperationName, Point][] = [
   ['count', { fault: 'open', nth: 1, pathPart: '.ldb' }],
-  ['watch', { fault: 'mmap', nth: 1 }],
+  ['range', { fault: 'mmap', nth: 1 }],
+  ['watch', { fault: 'read', nth: 1, pathPart: '.ldb' }],
   ['write', { fault: 'fsync', nth: 2 }],
   ['bulk write', { fault: 'shortage', nth: 1, pathPart: '.ldb' }],
 ];
