@@ -178,7 +178,7 @@ test('increment with ttlMs starts the TTL when it creates the counter, and never
   expect((await hit()).value).toBe(2);
   await cluster.advance(3_000);
   expect([await read(kv, 'hits'), await read(kv, 'kept')]).toEqual([0, 3]);
-  expect((await errorOf(kv.increment('hits', 1, { ttlMs: 5 }))).message).toMatch(/^ttlMs must be/);
+  expect((await errorOf(kv.increment('hits', 1, { ttlMs: 0 }))).message).toMatch(/^ttlMs must be/);
 });
 
 test('a quick transaction does not time out behind slow ones that cannot commit', async () => {

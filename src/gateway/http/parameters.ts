@@ -31,8 +31,12 @@ export const leaseIdSchema = integerSchema(1).describe('The id of a lease.');
 export const ttlMsSchema = integerSchema(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
 
 const keyTtlError = `must be a number above 0 and at most ${kvLimits.leaseTtlMsMax}`;
-/** The client library rounds the TTL of a key up. */
-export const keyTtlMsSchema = z.number(keyTtlError).positive(keyTtlError).max(kvLimits.leaseTtlMsMax, keyTtlError);
+/** The client library rounds the TTL of a key up. OpenAPI keeps the released type, on which generated clients depend. */
+export const keyTtlMsSchema = z
+  .number(keyTtlError)
+  .positive(keyTtlError)
+  .max(kvLimits.leaseTtlMsMax, keyTtlError)
+  .meta({ type: 'integer' });
 
 export const callParameters = {
   timeoutMs: integerSchema(1, waitMsMax).optional().describe('How long the node keeps trying. Default 10,000.'),
