@@ -62,7 +62,8 @@ function createCgroup(controller: string, id: string, limits: Record<string, str
   if (parent === undefined) throw new Error(`this benchmark needs the ${controller} controller of cgroup v1`);
   const path = join('/sys/fs/cgroup', controller, parent, `kvorum-bench-${process.pid}-${id}`);
   mkdirSync(path);
-  onCleanup(() => rmdirSync(path));
+  // The kernel may still count a process that has just exited.
+  onCleanup(() => until(() => (rmdirSync(path), true), `the removal of ${path}`));
   for (const [name, limit] of Object.entries(limits)) writeFileSync(join(path, `${controller}.${name}`), limit);
   return join(path, 'cgroup.procs');
 }
