@@ -22,7 +22,7 @@ describe.each([
   ["a follower's log", 1, false, 16],
   ["a follower's log through a relay", 2, false, 23],
 ])('a burst of 15 full proposals to %s', (_name, senderCount, isLeaderLog, syncsMax) => {
-  test.each([[[300]], [[500]], [[100, 500]], [[2, 300, 300]], [[300, 2, 2]]])(
+  test.each([[[300]], [[500]], [[100, 500]], [[2, 100, 100]], [[2, 300, 300]], [[300, 2, 2]]])(
     'needs few slow syncs when they turn to %j ms',
     (cycle) => {
       let [slowSyncCount, doneCount] = [0, 0];
@@ -71,4 +71,25 @@ test.each<[string, Conditions]>([
     model.at(atMs, () => writeQuietly(600, () => latenciesMs.push(model.nowMs - atMs)));
   model.run();
   expect(latenciesMs.toSorted((a, b) => a - b)[latenciesMs.length >> 1]).toBeLessThan(110);
+});
+
+test.each([
+  ['one pause at its start', 2_000, [0], 1_000],
+  ['one long pause', 2_000, [5_000], 3_000],
+  ['two close pauses', 11_000, [5_000, 6_200], 1_000],
+])('a quiet caller beside a backlog is fast again after %s', (_name, rate, pausesAtMs, pauseMs) => {
+  const due = [...pausesAtMs];
+  const syncMs = (): number => (model.nowMs >= (due[0] ?? Infinity) ? (due.shift(), pauseMs) : 5);
+  const { model, write } = setUp(1, { costPerMs: () => rate, syncMs });
+  const endMs = 30_000;
+  const repeat = (): void => {
+    if (model.nowMs < endMs) write(100_000, repeat);
+  };
+  for (let i = 0; i < 300; i++) repeat();
+  const writeQuietly = model.connect('quiet', 1);
+  const latenciesMs: number[] = [];
+  for (let atMs = 12_000; atMs < endMs; atMs += 250)
+    model.at(atMs, () => writeQuietly(600, () => latenciesMs.push(model.nowMs - atMs)));
+  model.run();
+  expect(Math.max(...latenciesMs)).toBeLessThan(500);
 });

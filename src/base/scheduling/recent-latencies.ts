@@ -24,10 +24,6 @@ export class RecentLatencies {
   lastSampleAtMs: Millis = -Infinity;
   private readonly samples: LatencySample[] = [];
 
-  get newestMs(): Millis {
-    return this.samples.at(-1)?.latencyMs ?? 0;
-  }
-
   /** Returns false, and ignores the write, if it was in flight together with the previous sample. */
   add(sentAtMs: Millis, cost: number, nowMs: Millis): boolean {
     if (sentAtMs < this.lastSampleAtMs) return false;

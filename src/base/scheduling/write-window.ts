@@ -33,6 +33,8 @@ const growthFactorMax = 4;
 const probeRoundTrips = 2;
 /** Shorter round trips open the window soon enough without a probe, and a busy CPU is easily mistaken for them. */
 const probeRoundTripMsMin = 125;
+/** Longer stalls are left to the probe. Two long pauses would otherwise justify a long queue well after their end. */
+const stallMsMax = 200;
 /** A round trip that has grown by this factor starts a probe. */
 const probeStartFactor = 1.5;
 /** A write that takes this multiple of the target shows a real queue, which ends the probe. */
@@ -105,9 +107,7 @@ export class WriteWindow {
     this.updateLatency(latencyMs);
     const probeMs = this.isProbing && !sample.isCautious ? probeRoundTrips * this.roundTripMs : 0;
     const targetLatencyMs = this.targetLatencyMs + probeMs;
-    // A write that is acknowledged together with older ones overstates the rate, and a probe would multiply that error.
-    const spanMs = this.isProbing ? Math.max(latencyMs, this.allLatencies.newestMs) : latencyMs;
-    const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / spanMs));
+    const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / latencyMs));
     this.size = Math.max(this.size, justified);
     this.bestLimitInPeriod = Math.max(this.bestLimitInPeriod, justified);
     this.wasLateInPeriod ||= latencyMs > targetLatencyMs && !sample.isLight;
@@ -138,7 +138,7 @@ export class WriteWindow {
 
   /** The time of a write with nothing ahead of it, when it meets a slow sync. */
   private get roundTripMs(): Millis {
-    return Math.max(this.unloadedMs, this.allLatencies.recurringStallMs);
+    return Math.max(this.unloadedMs, Math.min(this.allLatencies.recurringStallMs, stallMsMax));
   }
 
   /** A probe that has not opened the window may have assumed too short a round trip, so a drain measures it. */
@@ -163,8 +163,7 @@ export class WriteWindow {
     this.isProbing ||= mayProbe && isProbeDue && lowerBoundMs > probeRoundTripMsMin;
     if (isMeasurement) this.unloadedMs = this.lightLatencies.recurringMs ?? latencyMs;
     if (this.isProbing) this.unloadedMs = Math.max(this.unloadedMs, lowerBoundMs);
-    // One fast sync among slow ones should not end a probe.
-    this.unloadedMs -= Math.max(0, this.unloadedMs - latencyMs) / (this.isProbing ? 4 : 1);
+    this.unloadedMs = Math.min(this.unloadedMs, latencyMs);
     this.isProbing &&= this.roundTripMs > probeRoundTripMsMin / 2;
     if (!isMeasurement || !this.isDraining) return;
     this.isDraining = false;
