@@ -43,6 +43,7 @@ test('a user gains nothing by opening more connections', () => {
 
 test.each([
   ['another user', 'other', 300, 20],
+  ['another user beside the first scans of new connections', 'other', 2 * runningReadsMax, 5_000],
   ['the same user', 'busy', 300, 20],
   ['the same user beside long scans', 'busy', 2 * runningReadsMax, 300],
 ])('a small read of %s does not wait for a round of large ones', (_name, user, connections, pieces) => {

@@ -100,6 +100,8 @@ export class ReadTurns<Read> {
 
   private mayStart({ caller, user, waitingReads, runningCount }: CallerQueue<Read>): boolean {
     if (waitingReads.length === 0 || runningCount >= runningReadsPerCallerMax) return false;
+    // Every read on a new connection looks cheap, so the last slot is only for a user that has none.
+    if (this.runningCount >= runningReadsMax - 1 && user.runningCount > 0) return false;
     const needsReserve = this.runningCount >= runningReadsMax - reservedSlots && user.runningCount > 0;
     if (needsReserve && (runningCount > 0 || this.expectedCost(caller) > cheapReadCost)) return false;
     return caller.writableBytes > 0;
