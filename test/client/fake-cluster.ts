@@ -191,7 +191,7 @@ export class FakeCluster {
       }
       return { code: 'OK', revision: ++this.revision, count };
     }
-    if (operation.kind === 'closeSession' || operation.kind === 'keepLeases')
+    if (operation.kind === 'closeSession' || operation.kind === 'keepLeases' || operation.kind === 'grantLease')
       return { code: 'OK', revision: this.revision, count: 0 };
     if (operation.kind !== 'put' && operation.kind !== 'delete') {
       throw new Error(`this cluster knows no ${operation.kind}`);

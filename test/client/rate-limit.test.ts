@@ -79,3 +79,28 @@ test('a renewal does not wait for a session whose first write is refused', () =>
   harness.world.run(1_000);
   expect(first.verdict).toBe('OK');
 });
+
+test.each([0, 100, 2_000])('renewals overtake thousands of grants at a limit of %i a second', (rate) => {
+  const harness = new Harness();
+  const startMs = harness.engine.nowMs();
+  let count = 0;
+  limit(harness, () => count > (rate * (harness.engine.nowMs() - startMs)) / 1_000 || (count++, false));
+  for (let leaseId = 1; leaseId <= 10_000; leaseId++)
+    harness.submit({ kind: 'write', operation: { kind: 'grantLease', leaseId, ttlMs: 60_000 } }, 30_000);
+  for (let i = 0; i < 20; i++) {
+    const renewed = harness.submit(renewal);
+    harness.world.run(100);
+    expect(renewed.verdict).toBe('OK');
+  }
+});
+
+test('a refused first write that has no time for another retry holds up no others', () => {
+  const harness = new Harness();
+  limit(harness, (command) => command.includes('unlucky'));
+  const unlucky = harness.put('unlucky', 'v', 2_000);
+  const other = harness.put('k', 'v', 10_000);
+  harness.world.run(1_999);
+  expect(other.verdict).toBe('OK');
+  harness.world.run(10);
+  expect(unlucky.verdict).toBe('OVERLOADED none');
+});

@@ -33,6 +33,8 @@ export class ScheduledWrite<Item> implements WriteShare {
   readonly cost: number;
   /** It grants or renews leases. */
   readonly isLease: boolean;
+  /** It is a renewal that may overtake grants. The owner sets this before `add`. */
+  isUrgentRenewal = false;
   arrivalNumber = 0;
   /** Set while the write is queued. */
   entry: LaneEntry<ScheduledWrite<Item>> | undefined = undefined;
@@ -53,8 +55,10 @@ export class WriteScheduler<Item> {
   readonly window: WriteWindow;
   private readonly windowCostMin: number;
   private readonly isSender: boolean;
+  private readonly renewalLane = new Lane<ScheduledWrite<Item>>();
   private readonly leaseLane = new Lane<ScheduledWrite<Item>>();
   private readonly ordinaryLane = new Lane<ScheduledWrite<Item>>();
+  private renewalCostInFlight = 0;
   private leaseCostInFlight = 0;
   private ordinaryCostInFlight = 0;
   private arrivalCount = 0;
@@ -69,7 +73,7 @@ export class WriteScheduler<Item> {
   }
 
   get hasQueuedWrites(): boolean {
-    return this.leaseLane.cost + this.ordinaryLane.cost > 0;
+    return this.renewalLane.cost + this.leaseLane.cost + this.ordinaryLane.cost > 0;
   }
 
   /** Whether the next stage responds, but takes writes more slowly than they arrive. An outage is not an overload. */
@@ -100,7 +104,9 @@ export class WriteScheduler<Item> {
     hasRoom: () => boolean,
     refuse: (write: ScheduledWrite<Item>) => void,
   ): boolean {
-    const { leaseLane, ordinaryLane } = this;
+    const { renewalLane, ordinaryLane } = this;
+    const largerLeaseLane = renewalLane.cost > this.leaseLane.cost ? renewalLane : this.leaseLane;
+    const leaseLane = arrival.isLease ? this.laneOf(arrival) : largerLeaseLane;
     const areLeasesInExcess = arrival.isLease || leaseLane.cost > Math.max(leaseReserveCost, ordinaryLane.cost);
     while (!hasRoom()) {
       if (arrival.isLease && leaseLane.cost + arrival.cost <= leaseReserveCost) return true;
@@ -140,7 +146,7 @@ export class WriteScheduler<Item> {
     this.hasBacklog = this.hasQueuedWrites && windowCost >= windowCostMin;
     if (lastStarted === undefined) return;
     this.lastStarted = undefined;
-    const cost = this.leaseCostInFlight + this.ordinaryCostInFlight;
+    const cost = this.renewalCostInFlight + this.leaseCostInFlight + this.ordinaryCostInFlight;
     lastStarted.sample = {
       sentAtMs: nowMs,
       cost,
@@ -179,22 +185,32 @@ export class WriteScheduler<Item> {
 
   /** The cost in flight that counts against the window. */
   private get windowCost(): number {
-    return this.ordinaryCostInFlight + Math.max(0, this.leaseCostInFlight - leaseShareCost);
+    return (
+      this.ordinaryCostInFlight + costBeyondShare(this.leaseCostInFlight) + costBeyondShare(this.renewalCostInFlight)
+    );
   }
 
   /** Beyond their own share, grants and renewals use only the part of the window that no other write needs. */
   private nextLane(): Lane<ScheduledWrite<Item>> | undefined {
+    if (this.renewalLane.cost > 0 && this.renewalCostInFlight < leaseShareCost) return this.renewalLane;
     if (this.leaseLane.cost > 0 && this.leaseCostInFlight < leaseShareCost) return this.leaseLane;
     if (this.windowCost >= this.window.limit) return undefined;
-    return this.ordinaryLane.cost > 0 ? this.ordinaryLane : this.leaseLane;
+    if (this.ordinaryLane.cost > 0) return this.ordinaryLane;
+    return this.renewalLane.cost > 0 ? this.renewalLane : this.leaseLane;
   }
 
-  private laneOf({ isLease }: ScheduledWrite<Item>): Lane<ScheduledWrite<Item>> {
-    return isLease ? this.leaseLane : this.ordinaryLane;
+  private laneOf({ isLease, isUrgentRenewal }: ScheduledWrite<Item>): Lane<ScheduledWrite<Item>> {
+    if (!isLease) return this.ordinaryLane;
+    return isUrgentRenewal ? this.renewalLane : this.leaseLane;
   }
 
-  private addInFlight({ isLease }: ScheduledWrite<Item>, cost: number): void {
-    if (isLease) this.leaseCostInFlight += cost;
-    else this.ordinaryCostInFlight += cost;
+  private addInFlight({ isLease, isUrgentRenewal }: ScheduledWrite<Item>, cost: number): void {
+    if (!isLease) this.ordinaryCostInFlight += cost;
+    else if (isUrgentRenewal) this.renewalCostInFlight += cost;
+    else this.leaseCostInFlight += cost;
   }
+}
+
+function costBeyondShare(costInFlight: number): number {
+  return Math.max(0, costInFlight - leaseShareCost);
 }

@@ -220,6 +220,7 @@ class RequestRecord implements RequestBase {
     const operation = request.kind === 'write' || request.kind === 'transaction' ? request.operation : undefined;
     const cost = operation === undefined ? this.bytes + operationCost : writeCost(operation, this.bytes);
     this.scheduled = new ScheduledWrite(this as PendingRequest, '', caller, cost, isLeaseOperation(operation?.kind));
+    this.scheduled.isUrgentRenewal = operation?.kind === 'keepLeases';
     this.done = done;
     this.submittedAtMs = nowMs;
     this.timeoutMs = timeoutMs;

@@ -63,9 +63,10 @@ export class Session {
     return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow;
   }
 
-  /** Whether a grant or renewal fits. Their reserve is still within the cluster's window. */
-  get hasLeaseCapacity(): boolean {
-    return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow + leaseReserveRequests;
+  /** Whether a grant or renewal fits. Their reserve is within the cluster's window, and grants may take only half of it. */
+  hasLeaseCapacity(isRenewal: boolean): boolean {
+    const reserve = isRenewal ? leaseReserveRequests : leaseReserveRequests / 2;
+    return this.nextSequence - this.acknowledgedSequence <= sessionSequenceWindow + reserve;
   }
 
   /**

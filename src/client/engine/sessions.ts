@@ -88,6 +88,7 @@ export class Sessions {
   /** Settles a write that only waits for its deadline. The caller must never send it again. */
   onRetriesEnded({ session, sequence }: PendingRequest): void {
     if (session?.state === 'open') this.settle(session, sequence);
+    else if (session?.state === 'opening') this.markExpired(session);
   }
 
   /** Returns a new session if the current one cannot open because its first write is refused. The caller opens it. */
@@ -185,7 +186,10 @@ export class Sessions {
   private reserveSession({ scheduled }: PendingRequest, nowMs: number): Session | undefined {
     if (!scheduled.isLease) return undefined;
     return [this.currentSession, ...this.retiredSessions].find(
-      (session) => session?.state === 'open' && session.hasLeaseCapacity && !this.isIdle(session, nowMs),
+      (session) =>
+        session?.state === 'open' &&
+        session.hasLeaseCapacity(scheduled.isUrgentRenewal) &&
+        !this.isIdle(session, nowMs),
     );
   }
 

@@ -47,7 +47,7 @@ export class OpenLease implements Lease, RenewableLease {
   #endError: KvorumError | undefined;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
-  #isGranted = false;
+  #isGranted: boolean;
 
   /** `granting`: the grant request, if it is still in flight. */
   constructor(
@@ -55,7 +55,7 @@ export class OpenLease implements Lease, RenewableLease {
     renewer: LeaseRenewer,
     calls: LeaseCalls,
     lease: { readonly id: LeaseId; readonly ttlMs: number; readonly sentAt: ClockReading },
-    granting: Promise<unknown> = Promise.resolve(),
+    granting?: Promise<unknown>,
   ) {
     this.#engine = engine;
     this.#renewer = renewer;
@@ -65,7 +65,8 @@ export class OpenLease implements Lease, RenewableLease {
     this.#lastRenewalSentAt = lease.sentAt;
     this.#timer = engine.createTimer(() => this.#onTimer());
     this.#scheduleTimer(this.ttlMs * renewAfterTtlFraction);
-    this.grantError = granting.then(
+    this.#isGranted = granting === undefined;
+    this.grantError = Promise.resolve(granting).then(
       () => void (this.#isGranted = true),
       (error: unknown) => {
         // Calls reject only with `KvorumError`.
@@ -184,7 +185,9 @@ export class OpenLease implements Lease, RenewableLease {
 
   #onTimer(): void {
     if (!this.isAlive) return;
-    this.#renewer.scheduleRenewal(this);
+    // A renewal that overtook the grant would report the lease as lost.
+    if (this.#isGranted) this.#renewer.scheduleRenewal(this);
+    else void this.grantError.then(() => this.#onTimer());
     // Until the renewal completes, the next event is the expiry.
     this.#timer.set(this.#lastRenewalSentAt.nowMs + this.#ttlMinusMarginMs);
   }
