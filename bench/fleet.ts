@@ -91,7 +91,7 @@ const kvorum: System = {
     onCleanup(close);
     const value = Buffer.alloc(256, 'x');
     await Promise.all(clients.map((kv) => kv.put('bench/session', value)));
-    const leaderId = (await clients[0]?.status())?.leaderId;
+    const leaderId = (await clients[0]?.status())?.leader;
     const leaderPid = nodes.find(({ id }) => id === leaderId)?.pid;
     await sleep(1_000);
     const [meter, leaderBefore, startMs] = [new CpuMeter(nodes), mainThreadMicroseconds(leaderPid), performance.now()];
