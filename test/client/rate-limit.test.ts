@@ -87,10 +87,10 @@ test.each([0, 100, 2_000])('renewals overtake thousands of grants at a limit of 
   limit(harness, () => count > (rate * (harness.engine.nowMs() - startMs)) / 1_000 || (count++, false));
   for (let leaseId = 1; leaseId <= 10_000; leaseId++)
     harness.submit({ kind: 'write', operation: { kind: 'grantLease', leaseId, ttlMs: 60_000 } }, 30_000);
-  for (let i = 0; i < 20; i++) {
-    const renewed = harness.submit(renewal);
+  for (let i = 0; i < 60; i++) {
+    const renewals = Array.from({ length: 20 }, () => harness.submit(renewal));
     harness.world.run(100);
-    expect(renewed.verdict).toBe('OK');
+    expect(new Set(renewals.map(({ verdict }) => verdict))).toEqual(new Set(['OK']));
   }
 });
 

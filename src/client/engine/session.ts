@@ -18,6 +18,9 @@ import { sessionSequenceWindow } from './limits.js';
  */
 export type SessionState = 'opening' | 'open' | 'dead';
 
+/** Once this much of the reserve is taken, renewals will soon lack sequences. */
+const lowReserveRequests = (3 / 4) * leaseReserveRequests;
+
 export class Session {
   readonly id: SessionId;
   readonly createdClusterTimeMs: number;
@@ -84,7 +87,10 @@ export class Session {
 
   /** Whether this sequence is one of the old ones that keep the window from advancing. */
   isWindowHeldBy(sequence: number): boolean {
-    return this.isWindowHeldByOldWrite && sequence - this.acknowledgedSequence < sessionSequenceWindow / 2;
+    const isReserveLow = this.nextSequence - this.acknowledgedSequence > sessionSequenceWindow + lowReserveRequests;
+    return (
+      (this.isWindowHeldByOldWrite || isReserveLow) && sequence - this.acknowledgedSequence < sessionSequenceWindow / 2
+    );
   }
 
   markRefused(sequence: number): void {
