@@ -8,7 +8,7 @@ import type { Caller } from './caller.js';
 export const runningReadsMax = 16;
 const runningReadsPerCallerMax = 4;
 /** The last slots are kept for users and for callers of cheap reads that have none, because a scan can take seconds. */
-const reservedSlots = 2;
+const reservedSlots = 3;
 /** A read costs 1 for its start, 1 for each piece, and 1 for this many bytes. */
 const bytesPerCost = 65_536;
 /** The cost of a range of a few small keys. A caller's first read is expected to be one. */
