@@ -1,11 +1,12 @@
 // npm run bench:run -- pod: a store that is larger than its node's memory, on a volume with limited reads.
 //
 //   npm run bench:run -- pod [--keys 2500000] [--memory-mib 1024] [--members 1] [--builds .,../release] [--rounds 1]
-//                            [--steps get,page,list,put] [--keep DIRECTORY]
+//                            [--steps get,page,list,put] [--keep DIRECTORY] [--grow]
 //
 // The defaults are those of the Helm chart: 1 GiB of memory for 2.5 GB of data, in values of 1 KiB. Each member may read
 // 125 MB or 3,000 blocks a second, like an ordinary cloud volume. The store is filled without limits, by the last build, and
 // only once if --keep names a directory for it. Each run then starts with an empty page cache and 20 s of gets.
+// With --grow, the store is filled within the limits instead, and measured once without a restart.
 //
 //   get    64 clients get random keys for 15 s
 //   page   8 clients read pages of 20 keys for 15 s
@@ -35,6 +36,7 @@ const { values } = parseArgs({
     builds: { type: 'string', default: '.' },
     rounds: { type: 'string', default: '1' },
     steps: { type: 'string' },
+    grow: { type: 'boolean', default: false },
     keep: { type: 'string' },
   },
 });
@@ -47,7 +49,7 @@ const flagsByStep: Readonly<Record<string, string[]>> = {
 const steps = parseChoices('--steps', values.steps, Object.keys(flagsByStep));
 const keys = integerParser(100, 100_000_000)(values.keys);
 const memoryMiB = integerParser(256, 1_048_576)(values['memory-mib']);
-const roundCount = integerParser(1, 100)(values.rounds);
+const roundCount = values.grow ? 0 : integerParser(1, 100)(values.rounds);
 const builds = values.builds.split(',');
 /** The ports are fixed, because a kept store remembers its members' addresses. */
 const members = Array.from({ length: integerParser(1, 7)(values.members) }, (_, index) => ({
@@ -151,7 +153,9 @@ try {
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ members }));
   const pods = members.map(({ id }) => createPod(id));
-  if (!existsSync(join(directory, 'filled'))) await withNodes(builds.at(-1) ?? '.', [], fill);
+  const lastBuild = builds.at(-1) ?? '.';
+  if (values.grow) await withNodes(lastBuild, pods, (nodes) => fill().then(() => measure(lastBuild, nodes)));
+  else if (!existsSync(join(directory, 'filled'))) await withNodes(lastBuild, [], fill);
   for (const build of Array.from({ length: roundCount }, () => builds).flat()) {
     // Pages that another cgroup has cached do not count against the limit.
     const evict = ['-exec', 'dd', 'of={}', 'count=0', 'oflag=nocache', 'conv=notrunc,fdatasync', 'status=none', ';'];

@@ -24,25 +24,26 @@ async function isNewTableMapped(): Promise<boolean> {
   return countMappings(database.location) > 0;
 }
 
-test.runIf(process.platform === 'linux')(
-  'tables are mapped until a store exceeds a quarter of the memory',
-  async () => {
-    const directory = temporaryDirectory();
-    await applyMappingLimit(directory, 2 ** 50);
-    expect(await isNewTableMapped(), 'without the limit, as in an embedded node').toBe(true);
+test.runIf(process.platform === 'linux')('tables are mapped until a store outgrows the memory', async () => {
+  const directory = temporaryDirectory();
+  await applyMappingLimit(directory, 2 ** 50);
+  expect(await isNewTableMapped(), 'without the limit, as in an embedded node').toBe(true);
 
-    limitTableMappings(400_000);
-    const store = await openLevelStore(directory);
-    onCleanup(() => promisify(store.close.bind(store))());
-    await applyMappingLimit(`${directory}/missing`, 2 ** 50);
-    expect(await isNewTableMapped(), 'with a small store, and after a failed attempt').toBe(true);
+  limitTableMappings(4 * 2 ** 30);
+  await applyMappingLimit(directory, 3.25 * 2 ** 30);
+  expect(await isNewTableMapped(), 'with a store that just fits').toBe(true);
 
-    const descriptorCount = countDescriptors();
-    await promisify(store.writeBatch.bind(store))([{ type: 'put', key: 'a', value: new Uint8Array(100_001) }]);
-    await store.measureBytesOnDisk();
-    expect(countMappings(directory)).toBe(998);
-    expect(countDescriptors() - descriptorCount).toBeLessThan(10);
-    expect(readdirSync(directory)).not.toContain('placeholders');
-    expect(await isNewTableMapped()).toBe(false);
-  },
-);
+  limitTableMappings(400_000);
+  const store = await openLevelStore(directory);
+  onCleanup(() => promisify(store.close.bind(store))());
+  await applyMappingLimit(`${directory}/missing`, 2 ** 50);
+  expect(await isNewTableMapped(), 'with a small store, and after a failed attempt').toBe(true);
+
+  const descriptorCount = countDescriptors();
+  await promisify(store.writeBatch.bind(store))([{ type: 'put', key: 'a', value: new Uint8Array(100_001) }]);
+  await store.measureBytesOnDisk();
+  expect(countMappings(directory)).toBe(997);
+  expect(countDescriptors() - descriptorCount).toBeLessThan(10);
+  expect(readdirSync(directory)).not.toContain('placeholders');
+  expect(await isNewTableMapped()).toBe(false);
+});

@@ -11,8 +11,13 @@ import { openDatabase, type Database } from './database.js';
 import { manifestTags } from './manifest.js';
 
 const mappingsMax = 1_000;
-/** The node itself takes up to half of a small container, and the mapped tables must leave page cache for the others. */
-const mappedShareOfMemory = 1 / 4;
+/**
+ * The memory for the node itself, and the page cache of its log and compactions. A store that fits into the rest stays
+ * mapped, because `pread` is slower then.
+ */
+const reservedBytes = 768 * 1_048_576;
+/** A node in a small container has smaller caches, so it leaves at least this share. */
+const mappedShareOfMemoryMin = 1 / 4;
 
 let storeBytesMax = Infinity;
 /** Stays open for the life of the process. */
@@ -20,7 +25,7 @@ let placeholders: Promise<Database | undefined> | undefined;
 
 /** Turns the limit on. It affects every database of the process, so an embedded node does not call this. Needs Linux. */
 export function limitTableMappings(memoryBytes: number): void {
-  storeBytesMax = memoryBytes * mappedShareOfMemory;
+  storeBytesMax = Math.max(memoryBytes - reservedBytes, memoryBytes * mappedShareOfMemoryMin);
 }
 
 /** Called with the size of a store when it opens, and then regularly. After a failure, the next call retries. */
