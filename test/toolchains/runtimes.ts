@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { service } from './projects.js';
 import { finish, Workspace, type Outcome } from './workspace.js';
 
-const oldestBun = '1.5.0';
+const oldestBun = '1.4.4';
 const bunVersions = process.argv.length > 2 ? process.argv.slice(2) : [oldestBun, '1'];
 const machine = `${process.platform}-${process.arch}`;
 const bun = `@oven/bun-${machine.replace('arm64', 'aarch64')}`;
