@@ -180,11 +180,12 @@ test.each([
   jobs.work((_, { id }) => void ids.push(id));
   await f.c.advance(wrongMs < 0 ? 35_000 : 0);
   offsetMs = wrongMs;
-  await f.c.advance(20_000);
+  // This ends between two times, so that no task is still waiting for its claim.
+  await f.c.advance(21_000);
   // The records would show which times have fired, but they are deleted after keepMs.
   await f.kv.batch([{ delete: { prefix: 'jobs/t/' } }]);
   offsetMs = 0;
-  await f.c.advance(11_000);
+  await f.c.advance(10_000);
   const count = ids.length;
   await f.c.advance(10_000);
   expect(ids.length - count).toBe(2);
