@@ -118,7 +118,14 @@ async function fill(run: Run): Promise<StepResult> {
   return { ...requireAllKeys(run, result), diskMiB: diskMiB(oldestMember.dataDirectory) };
 }
 
+/** Some hosts evict idle file pages, and the rates would then depend on how long each system took to fill. */
+function warmPageCache({ cluster }: Run): void {
+  const directories = cluster.members.map(({ dataDirectory }) => dataDirectory);
+  spawnSync('find', [...directories, '-type', 'f', '-exec', 'cat', '{}', '+'], { stdio: 'ignore' });
+}
+
 function measureRate(run: Run, op: 'put' | 'get' | 'page'): Promise<StepResult> {
+  warmPageCache(run);
   return measure(run, () => startLoad(run, run.cluster.members, op, 15).result);
 }
 

@@ -7,7 +7,7 @@
 //
 //   fill             8 clients write the keys in random order, in transactions of 100 puts
 //   settle           20 s with only the writer
-//   put, get, page   64 clients for 15 s each, on random keys; a page has 20 keys
+//   put, get, page   64 clients for 15 s each, on random keys and with a warm page cache; a page has 20 keys
 //   light            10 s with only the writer
 //   count, list      count all keys; list a sixteenth in pages of 1,000
 //   backup           save a backup
