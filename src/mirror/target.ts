@@ -178,7 +178,7 @@ export class MirrorTarget {
     let wasSent = false;
     return this.retrier.retry('target', async () => {
       // On a slow link, an attempt that timed out may still be in transit. Grants for TTLs would wait behind it, and use
-      // up the time of every retry. This read waits instead, and shows whether the step must be sent again at all.
+      // up the time of every retry. This read waits instead, and shows whether the step must be retried at all.
       if (wasSent) {
         const { entry, revision } = await client.getWithRevision(recordKey, { signal });
         if ('modRevision' in condition && condition.modRevision !== (entry?.modRevision ?? 0))

@@ -6,7 +6,9 @@ import type { WebSocket } from 'ws';
 import { assert } from '../base/assert.js';
 import { asBuffer } from '../base/bytes.js';
 import type { Identity, LinkId } from '../base/env.js';
+import { isNodeRuntime } from '../base/platform.js';
 import { wireLimits } from '../wire/limits.js';
+import { encodeSmallFrame, smallFrameBytesMax } from '../wire/small-frames.js';
 import type { SlotKind } from './admission.js';
 import type { SharedSendBuffer } from './buffer-budget.js';
 import { SendQueue, sliceBytesForSocket } from './send-queue.js';
@@ -103,7 +105,15 @@ export class Link {
   /** Drops the message and returns false if the link is closed or its buffer limit would be exceeded. */
   send(message: Uint8Array): boolean {
     if (!this.canSend(message.length)) return false;
-    this.sendQueue.send(message);
+    // Without compression, ws holds no frame back, so a direct write keeps the order.
+    if (
+      isNodeRuntime &&
+      this.inboundKind !== undefined &&
+      this.sendQueue.isEmpty &&
+      message.length <= smallFrameBytesMax
+    )
+      this.socket.write(encodeSmallFrame(message, false));
+    else this.sendQueue.send(message);
     return true;
   }
 

@@ -12,14 +12,14 @@ import { startNode, stopAll, type TestNode } from './harness.js';
 
 afterEach(stopAll);
 
-const { Sender } = ws as unknown as { Sender: { frame: (...values: unknown[]) => Buffer[] } };
+const { Receiver } = ws as unknown as { Receiver: { prototype: { _write(chunk: Buffer): void } } };
 
 /** Whether the first masked frame that `send` causes has a key other than zero. */
 async function isMasked(send: () => Promise<unknown>): Promise<boolean> {
-  const frame = vi.spyOn(Sender, 'frame');
-  onTestFinished(() => frame.mockRestore());
+  const receive = vi.spyOn(Receiver.prototype, '_write');
+  onTestFinished(() => receive.mockRestore());
   await send();
-  const heads = (): Buffer[] => frame.mock.results.flatMap(({ value }) => (value as Buffer[]).slice(0, 1));
+  const heads = (): Buffer[] => receive.mock.calls.map(([chunk]) => chunk);
   const head = await until(() => heads().find((bytes) => bytes.readUInt8(1) >= 0x80), 'a masked frame');
   return head.readUInt32BE(head.readUInt8(1) === 0xfe ? 4 : 2) !== 0;
 }

@@ -80,7 +80,9 @@ export class LivenessMonitor {
     // Otherwise short timeouts would delay the detection of a dead node.
     if (this.receivedAtMs >= this.waitingSinceMs) this.waitingSinceMs = nowMs;
     const pingAtMs = Math.max(nowMs, this.waitingSinceMs + this.context.limits.pingAfterMs);
-    if (this.pingedAtMs === undefined) this.checkTimer.set(pingAtMs);
+    // An earlier check sets the timer again, which spares each request that work.
+    const hasEarlierCheck = this.checkTimer.isSet && this.checkTimer.atMs >= nowMs && this.checkTimer.atMs <= pingAtMs;
+    if (this.pingedAtMs === undefined && !hasEarlierCheck) this.checkTimer.set(pingAtMs);
   }
 
   /** Pings immediately, unless a ping is pending. */

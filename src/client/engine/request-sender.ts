@@ -75,14 +75,13 @@ export class RequestSender {
     this.sendReads(this.queues.leaderReads, nowMs);
     this.sendReads(this.queues.reads, nowMs);
     this.sendStatusRequests(nowMs);
-    let congested = false;
-    let unsent = !this.queues.isEmpty;
+    let hasUnsent = !this.queues.isEmpty;
     for (const connection of this.connections.all) {
       connection.flush(nowMs);
-      congested ||= connection.isCongested(nowMs);
-      unsent ||= connection.hasUnsent;
+      hasUnsent ||= connection.hasUnsent;
     }
-    if (congested && unsent) this.congestionTimer.set(nowMs + congestionPollMs);
+    if (hasUnsent && [...this.connections.all].some((connection) => connection.isCongested(nowMs)))
+      this.congestionTimer.set(nowMs + congestionPollMs);
   }
 
   private sendWrites(leader: Connection, nowMs: number): void {
@@ -151,6 +150,7 @@ export class RequestSender {
   }
 
   private sendStatusRequests(nowMs: number): void {
+    if (this.queues.statusRequests.size === 0) return;
     for (const request of this.queues.statusRequests.values()) {
       // The callback of a failed request may have cancelled others.
       if (request.state !== 'queued') continue;

@@ -8,9 +8,11 @@ import { WebSocket } from 'ws';
 import { KvorumError } from '../../base/errors.js';
 import { lookupHost } from '../../base/host-lookup.js';
 import { errorCodeHeader } from '../../base/http.js';
+import { isNodeRuntime } from '../../base/platform.js';
 import { describeSocketError } from '../../base/socket-errors.js';
 import { wireLimits } from '../../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../../wire/masking.js';
+import { encodeSmallFrame, smallFrameBytesMax } from '../../wire/small-frames.js';
 import type { ClientNetwork, ClientNetworkHandler, LinkId } from '../engine/env.js';
 import { platform } from './platform.js';
 import { TlsDial, describeTlsError } from './tls.js';
@@ -49,6 +51,8 @@ export class WebSocketClient implements ClientNetwork {
   private handler: ClientNetworkHandler | undefined;
   private lastLinkId = 0;
   private readonly sockets = new Map<LinkId, WebSocket>();
+  /** The underlying sockets of the links whose frames have an all-zero masking key. */
+  private readonly unmaskedSockets = new Map<LinkId, NodeJS.WritableStream>();
   /** Every socket that has not ended, also those whose link is closed already. */
   private readonly liveSockets = new Set<WebSocket>();
   private readonly drainCallbacks: (() => void)[] = [];
@@ -93,7 +97,10 @@ export class WebSocketClient implements ClientNetwork {
     }
     socket.once('upgrade', (response) => {
       const isDirect = isDirectLoopback(response.socket, response.headers[loopbackHeaderName]);
-      if (isDirect || dial?.isPeerKvorumNode === true) masks.disable();
+      if (isDirect || dial?.isPeerKvorumNode === true) {
+        masks.disable();
+        if (isNodeRuntime) this.unmaskedSockets.set(link, response.socket);
+      }
       const onProgress = (): void => this.handler?.onProgress?.(link);
       // Older versions of Bun do not expose the socket.
       if (response.socket)
@@ -109,7 +116,10 @@ export class WebSocketClient implements ClientNetwork {
     const socket = this.sockets.get(link);
     if (socket === undefined || socket.readyState !== WebSocket.OPEN) return false;
     if (socket.bufferedAmount > this.options.bufferedBytesMax) return false;
-    socket.send(message);
+    // Without compression, ws holds no frame back, so a direct write keeps the order.
+    const unmasked = message.length <= smallFrameBytesMax ? this.unmaskedSockets.get(link) : undefined;
+    if (unmasked === undefined) socket.send(message);
+    else unmasked.write(encodeSmallFrame(message, true));
     return true;
   }
 
@@ -170,6 +180,7 @@ export class WebSocketClient implements ClientNetwork {
     socket.on('close', (code, reason) => {
       const mayRenew = dial?.end(isOpen) === true;
       this.liveSockets.delete(socket);
+      this.unmaskedSockets.delete(link);
       const text = reason.length > 0 ? reason.toString('utf8') : `connection closed (${code})`;
       if (this.sockets.delete(link)) this.handler?.onClosed(link, fault ?? text, isDenied && !mayRenew);
       this.options.onDialEnded?.(address, isDistrusted && !mayRenew);
