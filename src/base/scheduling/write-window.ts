@@ -41,6 +41,12 @@ const probeStartFactor = 1.5;
 const probeEndFactor = 1.5;
 /** A probe has opened the window if it leaves this multiple of the smallest one. */
 const openedFactor = 8;
+/**
+ * After a timeout, the target is this many round trips for this long. A write that times out yields no sample, so a target
+ * above the writes' remaining time would never be missed, and the window would keep growing.
+ */
+const backOffRoundTrips = 2;
+const backOffMs = 30_000;
 /** The window shrinks only to the best sample of this time plus a round trip, so one pause does not collapse it. */
 const periodMs = 100;
 /** A drain costs about two round trips of throughput, so drains are this long and this many round trips apart. */
@@ -69,6 +75,8 @@ export class WriteWindow {
   private unansweredMs: Millis = 0;
   /** When that reset last happened. Earlier writes waited behind abandoned ones, so they do not show the round trip. */
   private recoveredAtMs: Millis = -Infinity;
+  /** Until then, the target is lowered, because a write has timed out. */
+  private backsOffUntilMs: Millis = -Infinity;
   /** When the current period began. It ends with the first sample that was sent at least `periodMs` later. */
   private periodStartMs: Millis = -Infinity;
   /** The largest window that a sample of this period has justified. */
@@ -105,8 +113,11 @@ export class WriteWindow {
     if (!sample.isLight && latencyMs > probeEndFactor * this.targetLatencyMs) this.endProbe(sample);
     if (sample.sentAtMs >= this.recoveredAtMs) this.updateRoundTrip(sample, latencyMs, nowMs);
     this.updateLatency(latencyMs);
-    const probeMs = this.isProbing && !sample.isCautious ? probeRoundTrips * this.roundTripMs : 0;
-    const targetLatencyMs = this.targetLatencyMs + probeMs;
+    const extraRoundTrips = this.isProbing && !sample.isCautious ? probeRoundTrips : 0;
+    const targetLatencyMs =
+      nowMs < this.backsOffUntilMs
+        ? backOffRoundTrips * this.roundTripMs + this.settings.delayMs
+        : this.targetLatencyMs + extraRoundTrips * this.roundTripMs;
     const justified = this.clamp(sample.cost * Math.min(growthFactorMax, targetLatencyMs / latencyMs));
     this.size = Math.max(this.size, justified);
     this.bestLimitInPeriod = Math.max(this.bestLimitInPeriod, justified);
@@ -122,6 +133,8 @@ export class WriteWindow {
   onTimeout({ sentAtMs }: WindowSample, nowMs: Millis): void {
     this.unansweredMs = Math.max(this.unansweredMs, nowMs - sentAtMs);
     this.size = this.clamp(this.size / 2);
+    this.isProbing = false;
+    this.backsOffUntilMs = nowMs + backOffMs;
   }
 
   /** A backlog yields no light samples, so a round trip that was measured too long would never be corrected. */

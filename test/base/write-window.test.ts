@@ -1,0 +1,24 @@
+// The window does not aim at a latency that its writes have no time for.
+
+import { expect, test } from 'vitest';
+import { senderWindow } from '../../src/base/scheduling/write-scheduler.js';
+import { WriteWindow } from '../../src/base/scheduling/write-window.js';
+
+test('a window whose writes have timed out does not grow back to that size', () => {
+  const window = new WriteWindow(senderWindow);
+  const [roundTripMs, costPerMs, timeLeftMs] = [300, 10_000, 900];
+  let [nowMs, timeoutCount] = [0, 0];
+  while (nowMs < 25_000) {
+    const cost = nowMs === 0 ? 1_000 : window.limit;
+    const sample = { sentAtMs: nowMs, cost, isLight: nowMs === 0, lightCost: senderWindow.costMin, isCautious: false };
+    const latencyMs = roundTripMs + cost / costPerMs;
+    nowMs += Math.min(latencyMs, timeLeftMs);
+    if (latencyMs <= timeLeftMs) window.onCompleted(sample, nowMs);
+    else {
+      window.onTimeout(sample, nowMs);
+      timeoutCount++;
+    }
+  }
+  expect(timeoutCount).toBeLessThanOrEqual(2);
+  expect(window.limit).toBeGreaterThan(roundTripMs * costPerMs);
+});
