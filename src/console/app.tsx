@@ -74,14 +74,16 @@ export function App(): VNode {
         </a>
         <nav aria-label="Screens">
           {screens.map(({ name, title, icon }, at) => (
-            <a href={linkTo(name)} aria-current={name === screen.name ? 'page' : undefined}>
+            <a
+              href={linkTo(name)}
+              title={`Shortcut: press ${at + 1}`}
+              aria-keyshortcuts={String(at + 1)}
+              aria-current={name === screen.name ? 'page' : undefined}
+            >
               <svg viewBox="0 0 20 20" aria-hidden="true">
                 <path d={icon} />
               </svg>
               {title}
-              <span class="shortcut" aria-hidden="true">
-                press <kbd>{at + 1}</kbd>
-              </span>
             </a>
           ))}
         </nav>

@@ -98,6 +98,10 @@ describeWithProgram('chromium', 'the web console', (path) => {
   test('finds a key, edits it, shows the change of another client, and restores an old version', async () => {
     await open(dev.url);
     await shows('Access control is off');
+    const [link, sidebar] = await Promise.all(
+      ['nav a', 'aside'].map((name) => page.locator(name).first().boundingBox()),
+    );
+    expect((link?.x ?? NaN) + (link?.width ?? NaN), 'the right edge of a link').toBeLessThan(sidebar?.width ?? NaN);
     await page.keyboard.press('2');
     await shows('No keys yet');
     await screenshot('empty');
