@@ -3,7 +3,6 @@
 
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { WebSocket } from 'ws';
 
 const { to, marker, request } = JSON.parse(process.env.CRASH_POINT);
 const report = () => writeSync(2, 'reached the crash point\n');
@@ -15,11 +14,13 @@ function freeze() {
   process.exit(1);
 }
 
-const [prototype, method] = to === 'kvorum' ? [WebSocket.prototype, 'send'] : [Socket.prototype, 'write'];
-const original = prototype[method];
+const nodePorts = process.env.KVORUM_ENDPOINTS.split(',').map((address) => Number(address.split(':').at(-1)));
+const original = Socket.prototype.write;
 const lostConnections = new Set();
 
-prototype[method] = function (data, ...rest) {
+// On a direct loopback connection, the client's frames have a zero mask, so the marker is readable.
+Socket.prototype.write = function (data, ...rest) {
+  if (to === 'kvorum' && !nodePorts.includes(this.remotePort)) return original.call(this, data, ...rest);
   // The kvorum client could retry on another connection, so it loses all of them.
   if (lostConnections.has(this) || (lostConnections.size > 0 && to === 'kvorum')) return true;
   if (!Buffer.from(data).includes(marker)) return original.call(this, data, ...rest);
