@@ -216,12 +216,11 @@ async function runStart(flags: StartFlags): Promise<void> {
   const tooFew = describeLowFileLimit(readOpenFileLimit());
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
-  const { limitMappingsToMemory } = await import('../../server/resources/table-mappings.js');
   const config = await resolveStartConfig(flags, stopping.signal);
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   const enableReloads = reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
-  limitMappingsToMemory(cluster.node.memory.budgetBytes);
+  (await import('../../server/resources/table-mappings.js')).limitMappingsToMemory(cluster.node.memory.budgetBytes);
   let source: RestoreSource | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
