@@ -29,9 +29,10 @@ test.runIf(process.platform === 'linux')('tables are mapped until a store outgro
   await applyMappingLimit(directory, 2 ** 50);
   expect(await isNewTableMapped(), 'without the limit, as in an embedded node').toBe(true);
 
-  limitTableMappings(4 * 2 ** 30);
-  await applyMappingLimit(directory, 3.25 * 2 ** 30);
-  expect(await isNewTableMapped(), 'with a store that just fits').toBe(true);
+  limitTableMappings(2 ** 30);
+  await applyMappingLimit(directory, 640 * 2 ** 20);
+  for (const sizeMiB of [0, 512]) await applyMappingLimit(directory, sizeMiB * 2 ** 20);
+  expect(await isNewTableMapped(), 'with stores that just fit, when opened and after growth').toBe(true);
 
   limitTableMappings(400_000);
   const store = await openLevelStore(directory);

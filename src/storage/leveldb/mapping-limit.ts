@@ -11,26 +11,32 @@ import { openDatabase, type Database } from './database.js';
 import { manifestTags } from './manifest.js';
 
 const mappingsMax = 1_000;
-/**
- * The memory for the node itself, and the page cache of its log and compactions. A store that fits into the rest stays
- * mapped, because `pread` is slower then.
- */
-const reservedBytes = 768 * 1_048_576;
+/** The memory for the node itself. A store that fits into the rest stays mapped, because `pread` is slower then. */
+const reservedBytes = 384 * 1_048_576;
+/** A store that grows stops earlier, because its mappings outlast the time when it fits. Its older tables stay mapped. */
+const growthMarginBytes = 128 * 1_048_576;
 /** A node in a small container has smaller caches, so it leaves at least this share. */
 const mappedShareOfMemoryMin = 1 / 4;
 
-let storeBytesMax = Infinity;
+let availableBytes = Infinity;
+let hasBeenSmall = false;
 /** Stays open for the life of the process. */
 let placeholders: Promise<Database | undefined> | undefined;
 
 /** Turns the limit on. It affects every database of the process, so an embedded node does not call this. Needs Linux. */
 export function limitTableMappings(memoryBytes: number): void {
-  storeBytesMax = Math.max(memoryBytes - reservedBytes, memoryBytes * mappedShareOfMemoryMin);
+  availableBytes = memoryBytes;
+  hasBeenSmall = false;
+}
+
+function fitsInMemory(storeBytes: number, marginBytes: number): boolean {
+  return storeBytes <= Math.max(availableBytes - reservedBytes - marginBytes, availableBytes * mappedShareOfMemoryMin);
 }
 
 /** Called with the size of a store when it opens, and then regularly. After a failure, the next call retries. */
 export async function applyMappingLimit(storeDirectory: string, storeBytes: number): Promise<void> {
-  if (storeBytes <= storeBytesMax) return;
+  hasBeenSmall ||= fitsInMemory(storeBytes, growthMarginBytes);
+  if (fitsInMemory(storeBytes, hasBeenSmall ? growthMarginBytes : 0)) return;
   placeholders ??= takeFreeMappings(join(storeDirectory, 'placeholders')).catch(() => (placeholders = undefined));
   await placeholders;
 }
