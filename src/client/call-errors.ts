@@ -9,7 +9,7 @@ import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests
 import { operationTraits } from './engine/requests.js';
 import { Entry } from './entry.js';
 import { ConflictError } from './errors.js';
-import { isFinalRejection } from './engine/failures.js';
+import { isFinalRejection, refusalError } from './engine/failures.js';
 
 export interface CallContext {
   readonly operation: string;
@@ -22,6 +22,8 @@ export interface CallContext {
 const shownKeyCharactersMax = 100;
 const unprintablePattern = /[\p{C}\p{Z}\\"]/gu;
 const decoder = new TextDecoder();
+const refusalStacksPerSecondMax = 100;
+let refusals = { second: 0, count: 0 };
 
 /**
  * Formats a key for a message. Characters that could confuse a terminal or log are escaped as in JSON, and a
@@ -80,14 +82,20 @@ function withContext(what: CallContext, error: KvorumError): KvorumError {
   const { code, outcome, cause } = error;
   const details = { ...what, ...error.details };
   const known = isErrorCode(code);
-  const made = new KvorumError(known ? code : 'INTERNAL', prefixMessage(what, error.message), {
-    outcome,
-    details,
-    cause,
-  });
+  const message = prefixMessage(what, error.message);
+  const options = { outcome, details, cause };
+  if (code === 'OVERLOADED' && !takeRefusalStack()) return withCodeInStack(refusalError(message, options));
+  const made = new KvorumError(known ? code : 'INTERNAL', message, options);
   // Preserve an unknown code from a newer node.
   if (!known) Object.defineProperty(made, 'code', { value: code, enumerable: true });
   return withCodeInStack(made);
+}
+
+/** Whether another refusal may capture a stack in this second. Thousands of them would take most of a core. */
+function takeRefusalStack(): boolean {
+  const second = Math.floor(performance.now() / 1_000);
+  if (second !== refusals.second) refusals = { second, count: 0 };
+  return ++refusals.count <= refusalStacksPerSecondMax;
 }
 
 /** The error for a `connect` that reached no leader. `seen` describes the state of each endpoint. */

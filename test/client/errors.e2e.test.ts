@@ -5,7 +5,9 @@ import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { inspect } from 'node:util';
 import { WebSocketServer } from 'ws';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { withKeyContext } from '../../src/client/call-errors.js';
+import { refusalError } from '../../src/client/engine/failures.js';
 import type { ConflictError } from '../../src/client/index.js';
 import { connect, type Entry } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
@@ -39,6 +41,21 @@ describe('an error of a call', () => {
       expect(error.stack).toContain('chargeCustomer');
       expect(error.stack).toContain(`${error.name} [${error.code}]: ${error.message}`);
     }
+  });
+
+  test("has the caller's line in the first 100 refusals of each second", () => {
+    const now = vi.spyOn(performance, 'now');
+    onTestFinished(() => now.mockRestore());
+    const { stackTraceLimit } = Error;
+    const chargeCustomer = () => withKeyContext('put', 'k', refusalError('too many writes', { outcome: 'unknown' }));
+    for (const nowMs of [1e9, 1e9 + 1_000]) {
+      now.mockReturnValue(nowMs);
+      const errors = Array.from({ length: 101 }, chargeCustomer);
+      expect(errors.findIndex(({ stack }) => stack?.includes('chargeCustomer') !== true)).toBe(100);
+      expect(errors[100]?.stack).toBe('KvorumError [OVERLOADED]: put k: too many writes');
+      expect(errors[100]?.toJSON()).toEqual(errors[0]?.toJSON());
+    }
+    expect(Error.stackTraceLimit).toBe(stackTraceLimit);
   });
 
   test('names the operation, with a key that is safe to print', async () => {

@@ -2,7 +2,7 @@
 // none of its attempts can still take effect. Messages name the last cause, because the code alone does not
 // distinguish a stopped cluster from a wrong address.
 
-import { KvorumError, type ErrorCode, type Outcome } from '../../base/errors.js';
+import { KvorumError, type ErrorCode, type KvorumErrorOptions, type Outcome } from '../../base/errors.js';
 import type { ClientLimits } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import { isProtocolMismatch } from '../../wire/versions.js';
@@ -64,7 +64,7 @@ export function deadlineError(
 /** The error for a write that has waited for earlier writes until it could no longer finish in time. */
 export function backlogError({ timeoutMs, outcome }: PendingRequest): KvorumError {
   const message = `writes arrive faster than the cluster applies them, and this one could no longer finish within ${timeoutMs} ms; send fewer at a time, or allow more time`;
-  return new KvorumError('OVERLOADED', message, { outcome, details: { timeoutMs } });
+  return refusalError(message, { outcome, details: { timeoutMs } });
 }
 
 /** The error for a request beyond `requestsMax` or `requestBytesMax`. No copy of it can take effect. */
@@ -75,10 +75,25 @@ export function pendingLimitError(
 ): KvorumError {
   if (count >= requestsMax) {
     const message = `this client has reached its limit of ${requestsMax} pending requests; wait for some to complete`;
-    return new KvorumError('OVERLOADED', message, { details: { requestsMax } });
+    return refusalError(message, { details: { requestsMax } });
   }
   const message = `the pending requests of this client hold ${bytes} bytes and the limit is ${requestBytesMax}; wait for some to complete`;
-  return new KvorumError('OVERLOADED', message, { details: { requestBytesMax } });
+  return refusalError(message, { details: { requestBytesMax } });
+}
+
+/**
+ * An `OVERLOADED` error without stack frames. An overloaded client refuses most of its writes, and capturing a stack
+ * costs more than sending a write. The public call adds the caller's stack (call-errors.ts).
+ */
+export function refusalError(message: string, options: KvorumErrorOptions): KvorumError {
+  const { stackTraceLimit } = Error;
+  // Unlike an assignment, `Reflect.set` does not throw under --frozen-intrinsics.
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  try {
+    return new KvorumError('OVERLOADED', message, options);
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  }
 }
 
 /** The message suffix for an outcome. */
