@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterEach, expect, test } from 'vitest';
 import { openDatabase } from '../../src/storage/leveldb/database.js';
-import { applyMappingLimit, limitTableMappings } from '../../src/storage/leveldb/mapping-limit.js';
+import { applyMappingLimit, limitTableMappings, mayMapTables } from '../../src/storage/leveldb/mapping-limit.js';
 import { openLevelStore } from '../../src/storage/leveldb/store.js';
 import { cleanUpAll, onCleanup, temporaryDirectory } from '../e2e/processes.js';
 
@@ -24,6 +24,16 @@ async function isNewTableMapped(): Promise<boolean> {
   return countMappings(database.location) > 0;
 }
 
+test.each([
+  [1_024, 0, 512],
+  [1_024, 513, 640],
+  [512, 0, 128],
+  [4_096, 100, 3_584],
+])('in %i MiB, a store that opened with %i MiB is mapped up to %i MiB', (memoryMiB, openingMiB, limitMiB) => {
+  const mayMap = (sizeMiB: number) => mayMapTables(memoryMiB * 2 ** 20, sizeMiB * 2 ** 20, openingMiB * 2 ** 20);
+  expect([mayMap(limitMiB), mayMap(limitMiB + 1)]).toEqual([true, false]);
+});
+
 test.runIf(process.platform === 'linux')('tables are mapped until a store outgrows the memory', async () => {
   const directory = temporaryDirectory();
   await applyMappingLimit(directory, 2 ** 50);
@@ -31,8 +41,7 @@ test.runIf(process.platform === 'linux')('tables are mapped until a store outgro
 
   limitTableMappings(2 ** 30);
   await applyMappingLimit(directory, 640 * 2 ** 20);
-  for (const sizeMiB of [0, 512]) await applyMappingLimit(directory, sizeMiB * 2 ** 20);
-  expect(await isNewTableMapped(), 'with stores that just fit, when opened and after growth').toBe(true);
+  expect(await isNewTableMapped(), 'with a store that just fits').toBe(true);
 
   limitTableMappings(400_000);
   const store = await openLevelStore(directory);

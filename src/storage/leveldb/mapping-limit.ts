@@ -13,30 +13,34 @@ import { manifestTags } from './manifest.js';
 const mappingsMax = 1_000;
 /** The memory for the node itself. A store that fits into the rest stays mapped, because `pread` is slower then. */
 const reservedBytes = 384 * 1_048_576;
-/** A store that grows stops earlier, because its mappings outlast the time when it fits. Its older tables stay mapped. */
+/** Mapping stops this much earlier in a store that grows to that size, because its mappings remain once it no longer fits. */
 const growthMarginBytes = 128 * 1_048_576;
 /** A node in a small container has smaller caches, so it leaves at least this share. */
 const mappedShareOfMemoryMin = 1 / 4;
 
 let availableBytes = Infinity;
-let hasBeenSmall = false;
 /** Stays open for the life of the process. */
 let placeholders: Promise<Database | undefined> | undefined;
 
 /** Turns the limit on. It affects every database of the process, so an embedded node does not call this. Needs Linux. */
 export function limitTableMappings(memoryBytes: number): void {
   availableBytes = memoryBytes;
-  hasBeenSmall = false;
 }
 
-function fitsInMemory(storeBytes: number, marginBytes: number): boolean {
-  return storeBytes <= Math.max(availableBytes - reservedBytes - marginBytes, availableBytes * mappedShareOfMemoryMin);
+/** Whether a store that had `openingBytes` when it was opened may still map new tables. */
+export function mayMapTables(memoryBytes: number, storeBytes: number, openingBytes: number): boolean {
+  const limitBytes = (marginBytes: number): number =>
+    Math.max(memoryBytes - reservedBytes - marginBytes, memoryBytes * mappedShareOfMemoryMin);
+  return storeBytes <= limitBytes(openingBytes <= limitBytes(growthMarginBytes) ? growthMarginBytes : 0);
 }
 
 /** Called with the size of a store when it opens, and then regularly. After a failure, the next call retries. */
-export async function applyMappingLimit(storeDirectory: string, storeBytes: number): Promise<void> {
-  hasBeenSmall ||= fitsInMemory(storeBytes, growthMarginBytes);
-  if (fitsInMemory(storeBytes, hasBeenSmall ? growthMarginBytes : 0)) return;
+export async function applyMappingLimit(
+  storeDirectory: string,
+  storeBytes: number,
+  openingBytes = storeBytes,
+): Promise<void> {
+  if (mayMapTables(availableBytes, storeBytes, openingBytes)) return;
   placeholders ??= takeFreeMappings(join(storeDirectory, 'placeholders')).catch(() => (placeholders = undefined));
   await placeholders;
 }

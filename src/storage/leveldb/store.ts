@@ -203,6 +203,7 @@ export class LevelStore implements ClosableStore {
   /** The first write error. It fails all later writes. */
   private writeError: KvorumError | undefined;
   private measuredBytesOnDisk = 0;
+  private openingBytes: number | undefined;
   private readonly measureTimer: NodeJS.Timeout;
 
   constructor(directory: string, databases: OpenedDatabases, descriptors: DescriptorReserve) {
@@ -304,7 +305,8 @@ export class LevelStore implements ClosableStore {
       return;
     }
     this.measuredBytesOnDisk = bytes;
-    if (!this.isClosed) await applyMappingLimit(this.directory, bytes);
+    this.openingBytes ??= bytes;
+    if (!this.isClosed) await applyMappingLimit(this.directory, bytes, this.openingBytes);
   }
 
   /** Closes both databases and releases the directory lock. */
