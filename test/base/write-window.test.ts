@@ -22,3 +22,23 @@ test('a window whose writes have timed out does not grow back to that size', () 
   expect(timeoutCount).toBeLessThanOrEqual(2);
   expect(window.limit).toBeGreaterThan(roundTripMs * costPerMs);
 });
+
+test('a pause soon after a timeout does not open the window', () => {
+  const window = new WriteWindow(senderWindow);
+  const { costMin } = senderWindow;
+  let nowMs = 0;
+  const sample = (cost: number) => ({
+    sentAtMs: nowMs,
+    cost,
+    isLight: cost === costMin,
+    lightCost: costMin,
+    isCautious: false,
+  });
+  for (let round = 0; round < 20; round++) window.onCompleted(sample(costMin), (nowMs += 100));
+  window.onTimeout(sample(window.limit), (nowMs += 1_000));
+  window.onCompleted(sample(costMin), (nowMs += 100));
+  const { limit } = window;
+  window.onCompleted(sample(costMin), (nowMs += 1_000));
+  for (let round = 0; round < 2; round++) window.onCompleted(sample(window.limit), (nowMs += 500));
+  expect(window.limit).toBeLessThanOrEqual(limit);
+});

@@ -75,7 +75,7 @@ export class WriteWindow {
   private unansweredMs: Millis = 0;
   /** When that reset last happened. Earlier writes waited behind abandoned ones, so they do not show the round trip. */
   private recoveredAtMs: Millis = -Infinity;
-  /** Until then, the target is lowered, because a write has timed out. */
+  /** Until then, the target is lowered and no probe starts, because a write has timed out. */
   private backsOffUntilMs: Millis = -Infinity;
   /** When the current period began. It ends with the first sample that was sent at least `periodMs` later. */
   private periodStartMs: Millis = -Infinity;
@@ -171,7 +171,7 @@ export class WriteWindow {
     const isMeasurement = isLight && this.lightLatencies.add(sentAtMs, cost, nowMs);
     // A light write in this one's place would have taken between `lowerBoundMs` and `latencyMs`.
     const lowerBoundMs = latencyMs * Math.min(1, lightCost / cost);
-    const mayProbe = isMeasurement || !isCautious;
+    const mayProbe = (isMeasurement || !isCautious) && nowMs >= this.backsOffUntilMs;
     const isProbeDue = lowerBoundMs > probeStartFactor * this.roundTripMs || (isMeasurement && !this.isDraining);
     this.isProbing ||= mayProbe && isProbeDue && lowerBoundMs > probeRoundTripMsMin;
     if (isMeasurement) this.unloadedMs = this.lightLatencies.recurringMs ?? latencyMs;
