@@ -298,6 +298,20 @@ describe('session records', () => {
     expect(bench.machine.revision).toBe(3);
   });
 
+  it('expire with the same effects in any order of the table, which a restart changes', () => {
+    const effectsOf = (...names: string[]): Hash64 => {
+      const [table, effects] = [new SessionTable(), new Hash64()];
+      for (const name of names) {
+        const stamp = { sessionId: sessionId(name), createdClusterTimeMs: 0, sequence: 1, acknowledgedThrough: 0 };
+        table.recordCommandArrival(stamp, 0, 'execute');
+      }
+      table.expire(2 * sessionTtlMs, effects);
+      return effects;
+    };
+    expect(effectsOf('b', 'a')).toEqual(effectsOf('a', 'b'));
+    expect(effectsOf('a', 'c')).not.toEqual(effectsOf('a', 'b'));
+  });
+
   it('are rejected when corrupt', () => {
     const table = new SessionTable();
     const id = sessionId('x');

@@ -24,6 +24,10 @@ export const serviceMutants: readonly Mutant[] = [
   {
     id: 'M36',
     name: 'sessions expire in Map iteration order',
+    test: {
+      file: 'test/kv/sessions.test.ts',
+      name: 'expire with the same effects in any order of the table, which a restart changes',
+    },
     edits: [
       {
         file: sessions,
