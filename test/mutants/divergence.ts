@@ -81,6 +81,10 @@ export const divergenceMutants: readonly Mutant[] = [
   {
     id: 'H7',
     name: 'a member keeps running with a log that ends before entries it acknowledged',
+    test: {
+      file: 'test/server/rollback-detector.test.ts',
+      name: 'two consecutive heartbeats with a commit index beyond the log prove a rollback',
+    },
     edits: [
       {
         file: 'server/replica/rollback-detector.ts',
