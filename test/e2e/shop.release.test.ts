@@ -7,8 +7,9 @@ import { auditOutput, opened, startShop } from './shop-command.js';
 afterAll(cleanUpAll);
 
 test('after chaos, the audit of the shop finds three planted errors and no others', async () => {
-  // The fault that outlasts a lease postpones all others, and can take half a minute. The kills and restarts come after it.
-  const shop = startShop(['--chaos', '--seconds', '75'], ['--seed', '2']);
+  // The fault that outlasts a lease postpones all others, and can take half a minute. Up to nine kills also
+  // precede the first restart.
+  const shop = startShop(['--chaos', '--seconds', '120'], ['--seed', '2']);
   await untilPrints(shop, opened);
   const kv = await connectTo(opened.exec(shop.stderr())?.[1]?.split(',') ?? []);
   await kv.transact((tx) => {
