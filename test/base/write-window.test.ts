@@ -41,4 +41,7 @@ test('a pause soon after a timeout does not open the window', () => {
   window.onCompleted(sample(costMin), (nowMs += 1_000));
   for (let round = 0; round < 2; round++) window.onCompleted(sample(window.limit), (nowMs += 500));
   expect(window.limit).toBeLessThanOrEqual(limit);
+
+  for (let round = 0; round < 20; round++) window.onCompleted(sample(window.limit), (nowMs += 100));
+  expect(window.limit, 'once writes are fast again').toBeGreaterThan(2 * limit);
 });
