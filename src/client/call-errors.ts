@@ -45,6 +45,14 @@ export function withCallContext(error: KvorumError, request: EngineRequest, call
   return withContext(call === undefined ? context : { ...context, operation: call }, error);
 }
 
+/**
+ * Like `withCallContext`, for the tracing channel. An `OVERLOADED` error gets no stack trace, so it does not count
+ * against `refusalStacksPerSecondMax`.
+ */
+export function withTraceContext(error: KvorumError, request: EngineRequest): KvorumError {
+  return withContext(callContext(request), error, () => false);
+}
+
 /** The error for an update, whether its read or its write failed. */
 export function withUpdateContext(error: KvorumError, key: ByteString): KvorumError {
   return withKeyContext('update', key, error);
@@ -78,13 +86,13 @@ export function previousEntryReadError(
   return withCodeInStack(new KvorumError(code, message, { outcome: 'applied', details: allDetails, cause }));
 }
 
-function withContext(what: CallContext, error: KvorumError): KvorumError {
+function withContext(what: CallContext, error: KvorumError, takeStack: () => boolean = takeRefusalStack): KvorumError {
   const { code, outcome, cause } = error;
   const details = { ...what, ...error.details };
   const known = isErrorCode(code);
   const message = prefixMessage(what, error.message);
   const options = { outcome, details, cause };
-  if (code === 'OVERLOADED' && !takeRefusalStack()) return withCodeInStack(refusalError(message, options));
+  if (code === 'OVERLOADED' && !takeStack()) return withCodeInStack(refusalError(message, options));
   const made = new KvorumError(known ? code : 'INTERNAL', message, options);
   // Preserve an unknown code from a newer node.
   if (!known) Object.defineProperty(made, 'code', { value: code, enumerable: true });

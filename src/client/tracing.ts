@@ -3,7 +3,7 @@
 
 import { tracingChannel } from 'node:diagnostics_channel';
 import { KvorumError } from '../base/errors.js';
-import { withCallContext, conflictError, callContext } from './call-errors.js';
+import { withTraceContext, conflictError, callContext } from './call-errors.js';
 import type { EngineRequest, EngineResult } from './engine/requests.js';
 
 /** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
@@ -63,7 +63,7 @@ export function traceRequest(request: EngineRequest, pending: Promise<EngineResu
 }
 
 function errorToTrace(request: EngineRequest, result: EngineResult | KvorumError): KvorumError | undefined {
-  if (result instanceof KvorumError) return withCallContext(result, request);
+  if (result instanceof KvorumError) return withTraceContext(result, request);
   if (request.kind !== 'write' || result.kind !== 'written' || result.code === 'OK') return undefined;
   // Publish a plain error, because a `ConflictError` holds the key's current value, and traces must not
   // contain values.

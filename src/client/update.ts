@@ -17,6 +17,7 @@ import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-si
 import * as check from './arguments.js';
 import { withConflictCount, withUpdateContext } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
+import { refusalError } from './engine/failures.js';
 import { idleUpdateQueuesMax, queuedUpdateCallsMax } from './engine/limits.js';
 import { Entry } from './entry.js';
 import type { UpdateFunction } from './api.js';
@@ -223,9 +224,7 @@ export class UpdateRunner {
   #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: UpdateCall): Promise<KvorumError | undefined> {
     if (this.#waiterCount >= queuedUpdateCallsMax) {
       const message = `${queuedUpdateCallsMax} updates of this client are already queued, which is the limit; wait for some to finish`;
-      return Promise.resolve(
-        new KvorumError('OVERLOADED', message, { details: { updatesWaitingMax: queuedUpdateCallsMax } }),
-      );
+      return Promise.resolve(refusalError(message, { details: { updatesWaitingMax: queuedUpdateCallsMax } }));
     }
     return new Promise((resolve) => {
       const end: Waiter = (error) => {

@@ -13,9 +13,11 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { KvorumError } from '../../src/base/errors.js';
+import { withCallContext } from '../../src/client/call-errors.js';
 import type { RequestTrace } from '../../src/client/index.js';
-import { isTraced } from '../../src/client/tracing.js';
+import { isTraced, traceRequest } from '../../src/client/tracing.js';
 import { withNode } from '../kit/log-fixture.js';
 
 const channel = tracingChannel<string, RequestTrace>('kvorum.request');
@@ -61,6 +63,22 @@ test('failures and conflicts are published as errors', () =>
       ['ABORTED', undefined],
     ]);
   }));
+
+test('traces leave all 100 stack traces of a second to the refused callers', async () => {
+  const now = vi.spyOn(performance, 'now').mockReturnValue(2e9);
+  onTestFinished(() => now.mockRestore());
+  const { traces } = record();
+  const request = { kind: 'write', operation: { kind: 'put', key: 'k', value: new Uint8Array() } } as const;
+  const refused = Promise.resolve(new KvorumError('OVERLOADED', 'too many writes', { outcome: 'unknown' }));
+  const chargeCustomer = async () => {
+    traceRequest(request, refused);
+    return withCallContext(await refused, request);
+  };
+  const errors = await Promise.all(Array.from({ length: 101 }, chargeCustomer));
+  expect(errors.findIndex(({ stack }) => stack?.includes('chargeCustomer') !== true)).toBe(100);
+  expect(traces.map(({ error }) => error?.toJSON())).toEqual(errors.map((error) => error.toJSON()));
+  expect(traces[0]?.error?.stack).toBe('KvorumError [OVERLOADED]: put k: too many writes');
+});
 
 test('messages contain no values and no tokens', () =>
   withNode(async (kv) => {

@@ -45,11 +45,11 @@ export function deadlineError(
   if (request.state !== 'sent') {
     if (cause?.code === 'OVERLOADED') {
       const message = `the cluster was overloaded for ${timeoutMs} ms${tail}`;
-      return new KvorumError('OVERLOADED', message, { outcome, details });
+      return refusalError(message, { outcome, details });
     }
     if (connections.isOverloaded === true) {
       const message = `no node accepted a connection within ${timeoutMs} ms (${connections.describe()})${tail}`;
-      return new KvorumError('OVERLOADED', message, { outcome, details });
+      return refusalError(message, { outcome, details });
     }
     if (!leaderKnown || cause?.code === 'UNAVAILABLE' || cause?.code === 'NOT_LEADER') {
       const message = leaderKnown

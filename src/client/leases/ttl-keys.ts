@@ -6,6 +6,7 @@ import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { refusalError } from '../engine/failures.js';
 import { storeLimits } from '../engine/limits.js';
 import type { CallOptions } from '../options.js';
 import { WaitScope, timeLeftMs } from '../wait-scope.js';
@@ -207,6 +208,7 @@ function isLeaseRejection(error: unknown): error is KvorumError {
 function unsentError(cause: KvorumError): KvorumError {
   const details = Object.fromEntries(Object.entries(cause.details).filter(([name]) => name !== 'operation'));
   const message = `the write was not sent, because the lease for its ttlMs could not be granted (${cause.message})`;
+  if (cause.code === 'OVERLOADED') return refusalError(message, { details, cause });
   return new KvorumError(cause.code, message, { details, cause });
 }
 
