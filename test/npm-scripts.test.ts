@@ -17,6 +17,6 @@ test('the npm scripts use only syntax that both sh and cmd.exe have', () => {
   // cmd.exe has no `exec`, so it runs exec.cmd, whose only command must be its arguments.
   const batchLines = readFileSync(join(root, 'exec.cmd'), 'utf8').trim().split(/\r?\n/);
   expect(batchLines.filter((line) => !line.startsWith('@rem '))).toEqual(['@%*']);
-  const portable = /^(exec node|node|npm|tsc|vitest|eslint|prettier) [^'$`;|&<>]*$/;
+  const portable = /^(exec node|node|npm|vitest|eslint|prettier) [^'$`;|&<>]*$/;
   expect(commands.filter((command) => !portable.test(command))).toEqual([]);
 });
