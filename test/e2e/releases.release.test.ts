@@ -25,3 +25,8 @@ test('a cluster of 0.3.0 is upgraded under load, with its client library still c
     refusedBefore: ['increment step with a TTL'],
   });
 });
+
+test('a cluster of 0.5.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.5.0']));
+  expect(result).toMatchObject({ fromLevel: 11, toLevel: formatLevels.max, refusedBefore: [] });
+});

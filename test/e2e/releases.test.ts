@@ -14,7 +14,7 @@ afterEach(cleanUpAll);
 
 test('a cluster of the previous release is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases[previousRelease]));
-  expect(result).toMatchObject({ fromLevel: 11, toLevel: formatLevels.max, refusedBefore: [] });
+  expect(result).toMatchObject({ fromLevel: 12, toLevel: formatLevels.max, refusedBefore: [] });
 });
 
 test('a cluster of 0.4.0, which has no TTL leases, is upgraded under load', async () => {
