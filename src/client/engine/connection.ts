@@ -329,6 +329,11 @@ export class Connection implements LinkOwner, RequestConnection {
     return this.streams.add(request, reader, this.nodeId);
   }
 
+  /** Whether streams have waited since `sinceMs` on a node without a leader, and a reconnect would interrupt no transfer. */
+  hasStalledStreams(sinceMs: number): boolean {
+    return this.leaderId === undefined && this.streams.hasOnlyMovableStreams(sinceMs);
+  }
+
   endStreams(error: KvorumError): void {
     this.streams.endAll(error);
   }

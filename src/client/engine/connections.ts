@@ -30,6 +30,8 @@ export interface DialOptions {
  * longer than an election takes.
  */
 const rebalanceIntervalMs = 3_000;
+/** Reconnects for streams back off up to this long, because every idle client makes them while a cluster has no quorum. */
+const streamRebalanceDelayMsMax = 15_000;
 
 /** How long streams wait for a token file to be renewed, after the last connection has ended. */
 const tokenRenewalMs = 60_000;
@@ -63,6 +65,8 @@ export class Connections {
    */
   private readonly leaderRecheckTimer: Timer;
   private readonly rebalanceTimer: Timer;
+  /** How often this client has reconnected for its streams since it last reached a leader, and when it may do so again. */
+  private streamRebalance: { readonly count: number; readonly nextAtMs: number } | undefined;
 
   /** `onLeaderChange` is called whenever `leader` changes, including to `undefined`. */
   constructor(
@@ -435,17 +439,29 @@ export class Connections {
     return other === undefined && only?.mayBeProxy === true ? only : undefined;
   }
 
-  /** Reconnects, so that a load balancer can choose another node. Used only while requests are waiting. */
+  /** Reconnects, so that a load balancer can choose another node. Used only while requests or streams are waiting. */
   private rebalance(): void {
     const reason = `the node has had no contact with a leader for ${rebalanceIntervalMs} ms; reconnecting, so that a load balancer can choose another node`;
-    if (this.events.pendingCount > 0) this.connectionToRebalance?.reconnect(reason);
+    if (this.events.pendingCount > 0 || this.tryBeginStreamRebalance()) this.connectionToRebalance?.reconnect(reason);
     else this.updateLeader();
+  }
+
+  /** Returns whether to reconnect for stalled streams now. If so, it extends the back-off. */
+  private tryBeginStreamRebalance(): boolean {
+    const nowMs = this.context.env.clock.nowMs();
+    const { count, nextAtMs } = this.streamRebalance ?? { count: 0, nextAtMs: nowMs };
+    if (nowMs < nextAtMs || this.connectionToRebalance?.hasStalledStreams(nowMs - rebalanceIntervalMs) !== true)
+      return false;
+    const delayMs = this.context.jitteredBackoffMs(count, rebalanceIntervalMs, streamRebalanceDelayMsMax);
+    this.streamRebalance = { count: count + 1, nextAtMs: nowMs + delayMs };
+    return true;
   }
 
   private setLeader(connection: Connection | undefined, leaderId: string | undefined, nowMs: number): void {
     if (connection === this.leaderConnection && leaderId === this.leaderId) return;
     this.leaderConnection = connection;
     this.leaderId = leaderId;
+    this.streamRebalance = undefined;
     this.readRouter.reset();
     if (this.leaderConnection === undefined) this.probeAll(nowMs);
     this.onLeaderChange(this.leaderConnection);

@@ -31,6 +31,8 @@ export interface StreamRequest {
   readonly avoidedNodes?: ReadonlySet<string>;
   /** Use only this node. Requires `readFrom: 'nearest'`. */
   readonly nodeId?: string;
+  /** The reader can continue on another node after it has received data. Default false. */
+  readonly isResumable?: boolean;
 }
 
 export interface StreamReader {
@@ -56,6 +58,7 @@ type StreamConnection = Pick<StreamTableCallbacks, 'send' | 'slowTransferAtMs'>;
 class Stream implements StreamHandle {
   readonly streamId: number;
   readonly nodeId: string | undefined;
+  private readonly isResumable: boolean;
   private readonly window: StreamWindow;
   private readonly reader: StreamReader;
   private readonly connection: StreamConnection;
@@ -71,6 +74,7 @@ class Stream implements StreamHandle {
 
   constructor(
     streamId: number,
+    isResumable: boolean,
     nodeId: string | undefined,
     window: StreamWindow,
     reader: StreamReader,
@@ -78,12 +82,18 @@ class Stream implements StreamHandle {
     onEnded: () => void,
   ) {
     this.streamId = streamId;
+    this.isResumable = isResumable;
     this.nodeId = nodeId;
     this.window = window;
     this.creditBytes = window.bytes;
     this.reader = reader;
     this.connection = connection;
     this.onEnded = onEnded;
+  }
+
+  /** Whether the loss of the connection would cost the reader nothing. */
+  get canMove(): boolean {
+    return this.isResumable || this.nextSequence === 1;
   }
 
   get slowTransferAtMs(): number {
@@ -155,6 +165,7 @@ export class StreamTable {
   /** The ids of all streams opened on this link lie between `firstStreamId` and `lastStreamId`. */
   private firstStreamId = Infinity;
   private lastStreamId = -Infinity;
+  private lastEndedAtMs = -Infinity;
 
   constructor(callbacks: StreamTableCallbacks) {
     this.callbacks = callbacks;
@@ -170,14 +181,24 @@ export class StreamTable {
     return this.streamsById.size < streamsMax;
   }
 
+  /**
+   * Whether a stream has been open since `sinceMs`, and all open ones can move to another node. Ended streams count,
+   * because a stalled watch closes its stream and pauses before it opens the next.
+   */
+  hasOnlyMovableStreams(sinceMs: number): boolean {
+    if (this.size === 0) return this.lastEndedAtMs > sinceMs;
+    return [...this.streamsById.values()].every(({ canMove }) => canMove);
+  }
+
   /** Opens a stream. The caller has checked the capacity and the arguments. */
   add(request: StreamRequest, reader: StreamReader, nodeId: string | undefined): StreamHandle {
     assert(this.hasCapacity, `more than ${streamsMax} streams on one connection`);
     const requestId = this.callbacks.nextRequestId();
-    const { topic, argument, creditBytes, creditBytesMax = creditBytes } = request;
+    const { topic, argument, creditBytes, creditBytesMax = creditBytes, isResumable = false } = request;
     const window = new StreamWindow(this.windowContext, creditBytes, creditBytesMax);
-    const stream = new Stream(requestId, nodeId, window, reader, this.callbacks, () => {
+    const stream = new Stream(requestId, isResumable, nodeId, window, reader, this.callbacks, () => {
       this.streamsById.delete(requestId);
+      this.lastEndedAtMs = this.callbacks.clock.nowMs();
       window.release();
     });
     this.firstStreamId = Math.min(this.firstStreamId, requestId);

@@ -160,7 +160,7 @@ export class Subscription {
     const argument = encodeWatchRequest({ ...this.query, from, revision, sub });
     this.snapshotProgress = undefined;
     const { readFrom } = this.query;
-    const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom } as const;
+    const wanted = { topic: watchTopic, argument, creditBytes: watchWindowBytes, readFrom, isResumable: true } as const;
     const stream = this.engine.openStream(
       { ...wanted, creditBytesMax: watchWindowBytesMax, prefersFollower: true, avoidedNodes: this.avoidedNodes },
       {
