@@ -84,7 +84,16 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     code: ['base', 'wire', 'certificates', 'backup'],
     types: ['kv'],
     files: [storeLimits, formatLevels, ...accessFormat],
-    modules: ['node:async_hooks', 'node:crypto', 'node:diagnostics_channel', 'node:fs', 'node:tls', 'ws', 'msgpackr'],
+    modules: [
+      'node:async_hooks',
+      'node:crypto',
+      'node:diagnostics_channel',
+      'node:fs',
+      'node:path',
+      'node:tls',
+      'ws',
+      'msgpackr',
+    ],
   },
   kit: {
     code: ['base'],
@@ -102,6 +111,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     types: ['kv'],
     files: [
       'src/client/index.ts',
+      'src/client/arguments.ts',
       'src/client/copied-value.ts',
       'src/client/leases/lease-times.ts',
       storeLimits,

@@ -25,6 +25,7 @@ import type { EngineCallback, EngineGet } from './engine/requests.js';
 import { ensureMaskingWorks } from './links/masking-fallback.js';
 import { platform } from './links/platform.js';
 import { CredentialSource, readCredentials, type TlsCredentials } from './links/tls-credentials.js';
+import { openCredentials } from './links/tls-files.js';
 import { checkTokenOption } from './links/token-source.js';
 import { WebSocketClient } from './links/web-socket-client.js';
 import type { ConnectOptions } from './options.js';
@@ -130,8 +131,11 @@ async function loadCredentials(
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<CredentialSource> {
+  if (typeof tls !== 'function') {
+    const given = check.checkTls(tls === undefined ? {} : tls);
+    return withDeadline(openCredentials(given, startupClockSkewMs), timeoutMs, signal);
+  }
   const read = async (earlyMs = 0): Promise<TlsCredentials> => {
-    if (typeof tls !== 'function') return readCredentials(check.checkTls(tls === undefined ? {} : tls), earlyMs);
     let given: unknown;
     try {
       given = await tls();
@@ -142,7 +146,7 @@ async function loadCredentials(
     return readCredentials(check.checkTls(given), earlyMs);
   };
   const credentials = await withDeadline(read(startupClockSkewMs), timeoutMs, signal);
-  return new CredentialSource(credentials, typeof tls === 'function' ? read : undefined);
+  return new CredentialSource(credentials, read);
 }
 
 async function withDeadline<T>(pending: Promise<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {

@@ -2,13 +2,14 @@
 // reloaded while the client runs. Invalid credentials never replace valid ones, and no message may reveal key
 // material.
 
+import type { X509Certificate } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { KvorumError } from '../../base/errors.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { parseIdentityUri, identityUri } from '../../certificates/identity.js';
 import { decodePemText, type TextWithSource } from '../../certificates/pem.js';
-import { parseSubjectNames } from '../../certificates/x509.js';
+import { parseCommonName, parseSubjectNames } from '../../certificates/x509.js';
 import { platform } from './platform.js';
 
 /** PEM, or the path of a file with it. */
@@ -39,6 +40,8 @@ export interface TlsCredentials {
    * URI.
    */
   readonly principal: string | undefined;
+  /** The principal or, without one, the names that a node can map to a user. */
+  readonly holder: string;
   /** The name that every node's certificate must match; `undefined`: the dialed host. */
   readonly servername: string | undefined;
 }
@@ -53,7 +56,9 @@ const tlsVersionMin = 'TLSv1.2';
  */
 export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<TlsCredentials> {
   const { passphrase, servername } = given;
-  const [ca, certificate, key] = await Promise.all([given.ca, given.cert, given.key].map(readPem));
+  const [ca, certificate, key] = await Promise.all(
+    [given.ca, given.cert, given.key].map(async (input) => input && readPem(input)),
+  );
   if (ca === undefined) {
     const own = certificate ?? key;
     // The CAs that Node trusts by default do not issue client certificates for a cluster.
@@ -64,6 +69,7 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
       context: createSecureContext({ minVersion: tlsVersionMin }),
       clusterName: undefined,
       principal: anonymousPrincipal,
+      holder: anonymousPrincipal,
       servername,
     };
   }
@@ -72,20 +78,25 @@ export async function readCredentials(given: TlsInput, earlyMs = 0): Promise<Tls
   const uris = credentials.certificate === undefined ? [] : parseSubjectNames(credentials.certificate).uris;
   const [identity] = uris.flatMap((uri) => parseIdentityUri(uri) ?? []);
   const principal = certificate === undefined ? anonymousPrincipal : identity && identityUri(identity);
+  const holder = principal ?? listNames(credentials.certificate);
   try {
     // Bun ignores the trust settings by which `toTlsMaterial` marks an intermediate CA as a trust anchor.
     const partial = credentials.hasIntermediateAnchor ? { allowPartialTrustChain: true } : {};
     const context = createSecureContext({ ...credentials.toTlsMaterial(), ...partial, minVersion: tlsVersionMin });
-    return { context, clusterName: identity?.cluster, principal, servername };
+    return { context, clusterName: identity?.cluster, principal, holder, servername };
   } catch (cause) {
     const { source } = certificate ?? ca;
     throw new KvorumError('CONFIG', `${source} was rejected by OpenSSL: ${(cause as Error).message}`);
   }
 }
 
-async function readPem(given: PemInput | undefined): Promise<TextWithSource | undefined> {
-  if (given === undefined) return undefined;
-  const { optionName, text, isPath } = given;
+function listNames(certificate: X509Certificate | undefined): string {
+  if (certificate === undefined) return anonymousPrincipal;
+  return [`CN=${parseCommonName(certificate) ?? ''}`, ...parseSubjectNames(certificate).hosts.toSorted()].join(', ');
+}
+
+/** Throws `CONFIG` if a file cannot be read. */
+export async function readPem({ optionName, text, isPath }: PemInput): Promise<TextWithSource> {
   if (!isPath) return { source: optionName, text };
   const parts: Buffer[] = [];
   let fault = `has more than ${fileBytesMax} bytes, the limit for a PEM file`;
@@ -161,6 +172,11 @@ export class CredentialSource {
     }
     await this.#reloadWait;
     return this.#credentials;
+  }
+
+  /** A reload would give the same credentials now, so a rejection of them is reported without waiting for one. */
+  markFresh(): void {
+    this.#isRetryAfterReload = true;
   }
 
   /** An established connection was lost, possibly because the node no longer accepts the credentials. */
