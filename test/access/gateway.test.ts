@@ -99,7 +99,7 @@ test('failed logins delay only the same user at the same address', async () => {
   const { cluster, admin } = await accessWorld({ nodes: 1 });
   await admin.access.setPassword('admin', 'secret');
   const backend = backendOf(cluster, 'n1');
-  const guesses = Array.from({ length: 7 }, () => codeOf(backend.login('admin', 'guess', '192.0.2.1')));
+  const guesses = Array.from({ length: 7 }, (_, at) => codeOf(backend.login('admin', `guess ${at}`, '192.0.2.1')));
   expect((await Promise.all(guesses)).sort()).toEqual([...Array<string>(5).fill('DENIED'), 'OVERLOADED', 'OVERLOADED']);
   expect(await codeOf(backend.login('admin', 'secret', '192.0.2.2'))).toBe('OK');
   await cluster.advance(1_000);

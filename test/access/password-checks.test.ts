@@ -54,7 +54,9 @@ class World {
 }
 
 const right = { password: 'secret' };
-const guesses = (count: number) => Array.from({ length: count }, (_, at) => ({ password: `guess ${at}` }));
+let guessCount = 0;
+/** Passwords that no earlier attempt has tried. */
+const guesses = (count: number) => Array.from({ length: count }, () => ({ password: `guess ${guessCount++}` }));
 
 test('a fleet shares one hash, and later logins need none', () => {
   const world = new World();
@@ -114,4 +116,31 @@ test('an address that fills its share of the queue delays another one by two has
   const results = world.attempt([...flood, { ...right, address: 'b' }]);
   expect(results.slice(-3)).toEqual(['wrong', 'OVERLOADED', 'right']);
   expect(world.hashed.indexOf('secret')).toBe(2);
+});
+
+test.each([false, true])('a repeated old password locks no one out, and is hashed once (remembered: %s)', (isKnown) => {
+  const world = new World();
+  if (isKnown) world.attempt([right]);
+  const retries = Array.from({ length: 2 * cachedWrongGuessesMax }, (_, at) => ({ password: `old ${at % 2}` }));
+  for (let round = 0; round < 3; round++) {
+    expect(new Set(world.attempt(retries))).toEqual(new Set(['wrong']));
+    expect(world.attempt([right])).toEqual(['right']);
+  }
+  expect(world.hashed.toSorted()).toEqual(['old 0', 'old 1', 'secret']);
+  world.setPassword('old 0');
+  expect(world.attempt([{ password: 'old 0' }])).toEqual(['right']);
+});
+
+test.each(['ada', 'unknown'])('repeats between guesses for %s gain no guess, and do not prolong the delay', (user) => {
+  const world = new World();
+  const old = { user, password: 'old' };
+  for (const guess of guesses(4)) expect(world.attempt([old, { ...guess, user }])).toEqual(['wrong', 'wrong']);
+  world.nowMs += 999;
+  expect(world.attempt([old, { ...right, user }])).toEqual(['OVERLOADED', 'OVERLOADED']);
+  world.nowMs += 1;
+  expect(world.attempt([old, ...guesses(2).map((guess) => ({ ...guess, user }))])).toEqual([
+    'wrong',
+    'wrong',
+    'OVERLOADED',
+  ]);
 });

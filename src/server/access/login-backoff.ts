@@ -1,7 +1,9 @@
 // Slows down password guessing. Failures count per address and user together, so guesses from one address do
-// not lock the user out elsewhere.
+// not lock the user out elsewhere. A repeated password is no new guess and counts once, so an instance that retries an
+// old password does not lock out the others at its address.
 
 import { exponentialBackoffMs } from '../../base/backoff.js';
+import type { ByteString } from '../../base/bytes.js';
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 
@@ -11,10 +13,13 @@ const delayMsMin = 1_000;
 const delayMsMax = 60_000;
 const forgetAfterMs = 15 * 60_000;
 const failureEntriesMax = 10_000;
+const wrongDigestsMax = 8;
 
 interface LoginFailures {
   readonly count: number;
   readonly lastFailureMs: Millis;
+  /** The keyed digests of the latest wrong passwords. A digest covers the stored hash, so it never becomes right. */
+  readonly wrongDigests: readonly ByteString[];
 }
 
 export class LoginBackoff {
@@ -37,19 +42,28 @@ export class LoginBackoff {
     return new KvorumError('OVERLOADED', message);
   }
 
-  recordFailure(address: string, user: string): void {
+  /** Whether this password has already counted as a failure. */
+  isRepeatedFailure(address: string, user: string, digest: ByteString): boolean {
+    return this.failuresByKey.get(failureKey(address, user))?.wrongDigests.includes(digest) === true;
+  }
+
+  recordFailure(address: string, user: string, digest: ByteString): void {
+    if (this.isRepeatedFailure(address, user, digest)) return;
     const key = failureKey(address, user);
     const lastFailureMs = this.clock.nowMs();
     const before = this.failuresByKey.get(key);
     const count = before === undefined || lastFailureMs - before.lastFailureMs > forgetAfterMs ? 1 : before.count + 1;
+    const wrongDigests = [...(before?.wrongDigests ?? []), digest].slice(-wrongDigestsMax);
     this.failuresByKey.delete(key);
-    this.failuresByKey.set(key, { count, lastFailureMs });
+    this.failuresByKey.set(key, { count, lastFailureMs, wrongDigests });
     const [oldest = key] = this.failuresByKey.keys();
     if (this.failuresByKey.size > failureEntriesMax) this.failuresByKey.delete(oldest);
   }
 
   recordSuccess(address: string, user: string): void {
-    this.failuresByKey.delete(failureKey(address, user));
+    const key = failureKey(address, user);
+    const before = this.failuresByKey.get(key);
+    if (before !== undefined) this.failuresByKey.set(key, { ...before, count: 0 });
   }
 }
 

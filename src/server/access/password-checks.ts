@@ -81,11 +81,12 @@ export class PasswordChecks {
     if (delayed !== undefined) return attempt.done(delayed);
     const storedHash = this.options.table.users.get(user)?.passwordHash;
     const digest = this.digestAttempt(attempt, storedHash);
+    if (this.backoff.isRepeatedFailure(address, user, digest)) return attempt.done(undefined);
     const verified = this.verifiedByUser.get(user);
     const isKnown = verified !== undefined && verified.storedHash === storedHash;
     if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, storedHash);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
-    if (isKnown) this.backoff.recordFailure(address, user);
+    if (isKnown) this.backoff.recordFailure(address, user, digest);
     if (isKnown && ++verified.wrongGuessCount >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
     const shared = this.checksByDigest.get(digest);
     if (this.isFull(address, shared)) return attempt.done(queueFullError());
@@ -153,7 +154,7 @@ export class PasswordChecks {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
       else if (isRight) this.succeed(attempt, storedHash);
       else if (this.admitOrFailAttempt(check, attempt)) {
-        if (!isKnownWrong) this.backoff.recordFailure(attempt.address, user);
+        if (!isKnownWrong) this.backoff.recordFailure(attempt.address, user, digest);
         attempt.done(undefined);
       }
     }
