@@ -8,9 +8,10 @@ import { escapeKey } from '../base/escapes.js';
 import { checkShortRevision } from '../kv/revision-gaps.js';
 import { copyBatches } from './copy.js';
 import { MirroredKeys } from './mirrored-keys.js';
+import { hasKeysOutside } from './other-data.js';
 import { SourceFollower } from './follow.js';
 import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
-import { scanWithRetries, OutageRetrier, type MirrorEnv } from './outages.js';
+import { scanWithRetries, OutageRetrier, type MirrorEnv, type MirrorSide } from './outages.js';
 import {
   overwriteAdvice,
   parseRecord,
@@ -23,6 +24,7 @@ import {
 import { openSourceScan } from './source-scan.js';
 import { expectNoSourceWrites } from './source-writes.js';
 import { StepSequencer } from './step-sequencer.js';
+import { compactOrWarn, withCompactionAdvice, type HistoryChoice } from './takeover-compaction.js';
 import { MirrorTarget, pendingStepsMax, type MirrorStep } from './target.js';
 
 export interface MirrorOptions {
@@ -38,6 +40,8 @@ export interface MirrorOptions {
   readonly quietMs?: number | undefined;
   /** Makes the switch-over keep revisions below 10^14, or fail with `CONFIG`. Default: `false`. */
   readonly shortRevisions?: boolean | undefined;
+  /** What the switch-over does with the target's history. */
+  readonly history?: HistoryChoice;
   /** A random ID of this mirror process. */
   readonly writer: string;
   readonly env: MirrorEnv;
@@ -68,7 +72,7 @@ const quietMsDefault = 5_000;
 const quietPollMs = 250;
 
 export class Mirror {
-  /** The warning to show if the switch-over could not raise the target's revision. */
+  /** The warning to show if the switch-over did not raise the target's revision or compact its history. */
   warning: string | undefined;
   private readonly options: MirrorOptions;
   private readonly retrier: OutageRetrier;
@@ -123,9 +127,9 @@ export class Mirror {
   }
 
   /**
-   * Makes the target independent. The revision is raised before the mirror record is deleted, because without
-   * the record a repeated command could not know that the raise is still needed. The record also
-   * stays if the source is written, so that the command can be repeated.
+   * Makes the target independent. The raise and the compaction come before the mirror record is deleted, because
+   * without the record a repeated command could not know that they are still needed. The record's last version thus
+   * stays in the history. The record also stays if the source is written, so that the command can be repeated.
    */
   private async switchOver(): Promise<void> {
     const { target, env, signal, quietMs = quietMsDefault } = this.options;
@@ -136,9 +140,19 @@ export class Mirror {
       quietRevision = await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
     }
     const revision = takeoverRevision(quietRevision, this.options.shortRevisions);
-    this.warning = await this.retrier.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
+    const notRaised = await this.retrier.retry('target', () => bumpRevisionOrWarn(target, revision, { signal }));
     await this.checkSourceQuietSince(quietRevision, sourceStillWrittenError);
+    this.warning =
+      withCompactionAdvice(notRaised, revision) ?? (await this.compactTarget(await this.newestRevision('target')));
     await this.target.release();
+  }
+
+  private compactTarget(revision: number): Promise<string | undefined> {
+    const { target, range, history, signal } = this.options;
+    const holdsMoreThanCopy = (): Promise<boolean> => hasKeysOutside(target, encodeRange(range), { revision, signal });
+    return this.retrier.retry('target', () =>
+      compactOrWarn(target, { history, revision, holdsMoreThanCopy }, { signal }),
+    );
   }
 
   /** Returns the source's newest revision. Throws if a mirrored key was written after `revision`. */
@@ -151,8 +165,9 @@ export class Mirror {
   /** Whether an earlier command has completed this switch-over. Throws `CONFLICT` if the source was written since. */
   private async isSwitchedOver(): Promise<boolean> {
     const { range, overwrite } = this.options;
-    const record = overwrite ? undefined : await this.target.readSwitchedOverRecord();
-    if (record === undefined) return false;
+    const found = overwrite ? undefined : await this.target.readSwitchedOverRecord();
+    if (found === undefined) return false;
+    const { record, deletedRevision } = found;
     const wanted = { source: await this.readSourceClusterId(), range: encodeRange(range) };
     if (findResumeError(record, wanted) !== undefined) return false;
     try {
@@ -161,6 +176,7 @@ export class Mirror {
       if (KvorumError.is(error, 'COMPACTED')) return false;
       throw error;
     }
+    this.warning = await this.compactTarget(deletedRevision - 1);
     this.record = record;
     return true;
   }
@@ -236,15 +252,13 @@ export class Mirror {
   }
 
   private async checkRevisionsAreShort(): Promise<void> {
-    const { target, signal } = this.options;
-    const { revision } = await this.retrier.retry('target', () => target.getWithRevision(recordKey, { signal }));
-    checkShortRevision(Math.max(revision, await this.newestRevision()));
+    checkShortRevision(Math.max(await this.newestRevision('target'), await this.newestRevision()));
   }
 
-  private async newestRevision(): Promise<number> {
-    const { source, signal } = this.options;
-    const request = (): ReturnType<Kvorum['getWithRevision']> => source.getWithRevision(recordKey, { signal });
-    return (await this.retrier.retry('source', request)).revision;
+  private async newestRevision(side: MirrorSide = 'source'): Promise<number> {
+    const { [side]: client, signal } = this.options;
+    const request = (): ReturnType<Kvorum['getWithRevision']> => client.getWithRevision(recordKey, { signal });
+    return (await this.retrier.retry(side, request)).revision;
   }
 
   private async copy(begun: MirrorRecord): Promise<void> {

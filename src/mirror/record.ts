@@ -42,6 +42,14 @@ export function encodeRange(range: RangeSelection = {}): EncodedRange {
   return Object.fromEntries(fields);
 }
 
+export function decodeRange(range: EncodedRange): RangeSelection {
+  const bound = (name: string): Uint8Array | string | undefined => {
+    const base64 = range[`${name}Base64`];
+    return base64 === undefined ? range[name] : Buffer.from(base64, 'base64');
+  };
+  return { prefix: bound('prefix'), start: bound('start'), end: bound('end') };
+}
+
 export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {
   const position = through === undefined ? {} : bytesToJson('through', through);
   return Buffer.from(JSON.stringify({ ...facts, ...position }));

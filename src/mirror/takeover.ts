@@ -4,8 +4,10 @@
 
 import { KvorumError, type Kvorum } from '../client/index.js';
 import { checkShortRevision } from '../kv/revision-gaps.js';
+import { hasClientWrites, hasKeysOutside } from './other-data.js';
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { encodeRecord, parseRecord, recordKey, type MirrorRecord } from './record.js';
+import { compactOrWarn, withCompactionAdvice, type HistoryChoice } from './takeover-compaction.js';
 
 export interface TakeoverResult {
   readonly record: MirrorRecord;
@@ -19,22 +21,39 @@ export interface TakeoverResult {
 const attemptsMax = 100;
 
 /**
- * Marks the target as released and raises its revision. The call is safe to repeat. Throws `CONFLICT` if the
- * target is not a mirror or its initial copy is incomplete, and `CONFIG` if `shortRevisions` is not possible.
+ * Marks the target as released, raises its revision and compacts its history. The call is safe to repeat. Throws
+ * `CONFLICT` if the target is not a mirror or its initial copy is incomplete, and `CONFIG` if `shortRevisions` is not
+ * possible.
  */
-export async function takeOver(target: Kvorum, signal: AbortSignal, shortRevisions = false): Promise<TakeoverResult> {
-  const record = await releaseTarget(target, signal, shortRevisions);
+export async function takeOver(
+  target: Kvorum,
+  signal: AbortSignal,
+  shortRevisions = false,
+  history?: HistoryChoice,
+): Promise<TakeoverResult> {
+  const { record, releasedRevision } = await releaseTarget(target, signal, shortRevisions);
   const warnings: string[] = [];
   if (record.partial !== undefined) {
     warnings.push(`warning: the target holds only a part of revision ${record.partial} of the source`);
   }
   const revision = record.raiseTo ?? takeoverRevision(record.revision, shortRevisions);
   const notRaised = await bumpRevisionOrWarn(target, revision, { signal });
-  if (notRaised !== undefined) warnings.push(notRaised);
+  // Both revisions are stored, so a repeated call discards no later history.
+  const at = { revision: Math.max(record.raiseTo ?? 0, releasedRevision), signal };
+  const holdsMoreThanCopy = async (): Promise<boolean> =>
+    (await hasKeysOutside(target, record.range, at)) || hasClientWrites(target, releasedRevision, at);
+  const warning =
+    withCompactionAdvice(notRaised, revision) ??
+    (await compactOrWarn(target, { history, revision: at.revision, holdsMoreThanCopy }, { signal }));
+  if (warning !== undefined) warnings.push(warning);
   return { record, warnings };
 }
 
-async function releaseTarget(target: Kvorum, signal: AbortSignal, shortRevisions: boolean): Promise<MirrorRecord> {
+async function releaseTarget(
+  target: Kvorum,
+  signal: AbortSignal,
+  shortRevisions: boolean,
+): Promise<{ readonly record: MirrorRecord; readonly releasedRevision: number }> {
   for (let attempt = 1; attempt <= attemptsMax; attempt++) {
     const { entry, revision } = await target.getWithRevision(recordKey, { signal });
     const record = entry && parseRecord(entry.value);
@@ -42,7 +61,7 @@ async function releaseTarget(target: Kvorum, signal: AbortSignal, shortRevisions
       throw new KvorumError('CONFLICT', `the target is not a mirror: it has no mirror record in ${recordKey}`);
     }
     if (shortRevisions) checkShortRevision(Math.max(revision, record.raiseTo ?? 0));
-    if (record.phase === 'released') return record;
+    if (record.phase === 'released') return { record, releasedRevision: entry.modRevision };
     if (record.phase === 'copying') {
       throw new KvorumError(
         'CONFLICT',
@@ -56,7 +75,8 @@ async function releaseTarget(target: Kvorum, signal: AbortSignal, shortRevisions
     };
     const compare = [{ key: recordKey, modRevision: entry.modRevision }];
     const success = [{ put: recordKey, value: encodeRecord(released) }];
-    if ((await target.txn({ compare, success }, { signal })).succeeded) return released;
+    const result = await target.txn({ compare, success }, { signal });
+    if (result.succeeded) return { record: released, releasedRevision: result.revision };
   }
   throw new KvorumError(
     'CONFLICT',

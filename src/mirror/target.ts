@@ -101,13 +101,15 @@ export class MirrorTarget {
   }
 
   /** The record that a switch-over has deleted, while it is still in the target's history. */
-  async readSwitchedOverRecord(): Promise<MirrorRecord | undefined> {
+  async readSwitchedOverRecord(): Promise<{ record: MirrorRecord; deletedRevision: number } | undefined> {
     const { client, signal } = this;
     const [deletion, last] = await this.retrier.retry('target', () => client.history(recordKey, { limit: 2, signal }));
     const record = last?.entry && parseRecord(last.entry.value);
     if (deletion === undefined || deletion.entry !== undefined || record?.phase !== 'following') return undefined;
     // A record that was deleted by hand is not preceded by a raise of the revision.
-    return deletion.revision >= record.revision + revisionMarginMin ? record : undefined;
+    return deletion.revision >= record.revision + revisionMarginMin
+      ? { record, deletedRevision: deletion.revision }
+      : undefined;
   }
 
   private async writeAfter(

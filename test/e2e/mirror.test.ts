@@ -32,6 +32,23 @@ async function stateOf(client: Kvorum, prefix: string): Promise<string[]> {
   return (await client.range({ prefix }).all()).map((entry) => `${entry.keyText} ${entry.text()}`);
 }
 
+/** Checks that the HTTP and etcd APIs of the target do not resume at a position of the source. */
+async function expectCompacted(position: number): Promise<void> {
+  const origin = `http://${target.cluster.endpoints[0]}`;
+  const readUntil = async (expected: RegExp, path: string, init?: RequestInit): Promise<void> => {
+    let text = '';
+    for await (const part of (await fetch(origin + path, init)).body ?? []) {
+      text += Buffer.from(part as Uint8Array).toString();
+      if (expected.test(text)) break;
+    }
+    expect(text).toMatch(expected);
+  };
+  await readUntil(/COMPACTED/, `/v1/changes?prefix=users/&after=${position}`);
+  await readUntil(/event: resync/, '/v1/watch?prefix=users/', { headers: { 'last-event-id': `${position}` } });
+  const body = JSON.stringify({ create_request: { key: btoa('users/last'), start_revision: position + 1 } });
+  await readUntil(/"compact_revision":"\d{16}"/, '/v3/watch', { method: 'POST', body });
+}
+
 test('the commands of docs/operations/mirror.md mirror a cluster and switch over', async () => {
   const { environment, client } = source;
   const place = (part: string): string => (part === 'new1.example:7401' ? target.cluster.endpoints.join(',') : part);
@@ -56,6 +73,7 @@ test('the commands of docs/operations/mirror.md mirror a cluster and switch over
   const { code, stderr } = await runCommand(switchOver, { environment });
   expect([code, stderr]).toEqual([0, expect.stringContaining('is now an independent cluster') as string]);
   expect(await stateOf(target.client, 'users/')).toEqual(await stateOf(client, 'users/'));
+  await expectCompacted(revision);
   const mistaken = await runCommand(mirror, { environment });
   expect([mistaken.code, mistaken.stderr]).toEqual([4, expect.stringContaining('--overwrite') as string]);
 });
@@ -70,6 +88,7 @@ test('a mirror killed under write load resumes from its position, with clusters 
   writeFileSync(join(directory, 'kvorum/clusters.json'), JSON.stringify(clusters), { mode: 0o600 });
   const environment = { XDG_CONFIG_HOME: directory };
   const command = ['mirror', '--cluster-name', 'old', '--to', 'new', '--prefix', 'k/'];
+  const { revision } = await target.client.put('own', '1');
 
   let isOver = false;
   let count = 0;
@@ -92,6 +111,11 @@ test('a mirror killed under write load resumes from its position, with clusters 
   await writing;
   expect(count).toBeGreaterThan(0);
   const { code, stderr } = await runCommand([...command, '--switch-over', '--quiet-period', '1ms'], { environment });
-  expect([code, stderr]).toEqual([0, expect.anything()]);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('holds more than the copy')]);
+  const rerun = (flag: string) => runCommand([...command, '--switch-over', flag], { environment });
+  expect((await rerun('--keep-history')).stderr).not.toContain('warning');
+  await target.client.get('own', { revision });
+  expect((await rerun('--compact')).code).toBe(0);
+  await expect(target.client.get('own', { revision })).rejects.toMatchObject({ code: 'COMPACTED' });
   expect(await stateOf(target.client, 'k/')).toEqual(await stateOf(source.client, 'k/'));
 });

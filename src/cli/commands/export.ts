@@ -21,6 +21,7 @@ import {
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
+import { compactOption, historyChoiceFromFlags, keepHistoryOption, type HistoryFlags } from './history-choice.js';
 import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
 
 export function addExportCommands(program: Command): void {
@@ -71,7 +72,7 @@ function addExportCommand(program: Command): void {
     });
 }
 
-interface ImportFlags extends ClientFlags {
+interface ImportFlags extends ClientFlags, HistoryFlags {
   readonly format?: ImportFormat;
   readonly prefix?: string;
   readonly keyColumn?: string;
@@ -128,35 +129,40 @@ function addImportCommand(program: Command): void {
     .option('--etcd-user <name>', 'log in to etcd as this user; also takes name:password', parseNonEmpty)
     .addOption(new Option('--etcd-password <password>', 'the password of --etcd-user').env('KVORUM_ETCD_PASSWORD'))
     .option('--force', 'with --from-etcd: succeed even if the copied keys change in etcd meanwhile')
-    .action(async (file: string | undefined, flags: ImportFlags) => {
-      if (flags.fromEtcd !== undefined) return runEtcdImport(file, flags.fromEtcd, flags);
-      if (file === undefined) throw new UsageError("missing required argument 'file'; or use --from-etcd");
-      if ((flags.force ?? flags.etcdCa ?? flags.etcdCert ?? flags.etcdKey ?? flags.etcdUser) !== undefined) {
-        throw new UsageError('--force and the --etcd options need --from-etcd');
-      }
-      const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
-      if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
-      const writeCondition = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
-      const { importEntries }: typeof Import = await import('../backups/import.js');
-      const { format, keyColumn, delimiter, document: documentNumber, dryRun: isDryRun = false } = flags;
-      const prefix = flags.prefix === undefined ? undefined : parseKey(flags.prefix);
-      const options = {
-        file,
-        format,
-        prefix,
-        keyColumn,
-        delimiter,
-        documentNumber,
-        isDryRun,
-        writeCondition,
-        keepRevision,
-        json,
-        timeoutMs,
-      } as const;
-      await runInterruptibly(({ signal }) =>
-        withClient(flags, (client) => importEntries(client, { ...options, signal })),
-      );
-    });
+    .addOption(keepHistoryOption('--from-etcd'))
+    .addOption(compactOption('--from-etcd').conflicts('keepRevision'))
+    .action((file: string | undefined, flags: ImportFlags) =>
+      flags.fromEtcd === undefined ? runFileImport(file, flags) : runEtcdImport(file, flags.fromEtcd, flags),
+    );
+}
+
+async function runFileImport(file: string | undefined, flags: ImportFlags): Promise<void> {
+  if (file === undefined) throw new UsageError("missing required argument 'file'; or use --from-etcd");
+  if ((flags.force ?? flags.etcdCa ?? flags.etcdCert ?? flags.etcdKey ?? flags.etcdUser) !== undefined) {
+    throw new UsageError('--force and the --etcd options need --from-etcd');
+  }
+  if (historyChoiceFromFlags(flags) !== undefined)
+    throw new UsageError('--keep-history and --compact need --from-etcd');
+  const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
+  if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
+  const writeCondition = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
+  const { importEntries }: typeof Import = await import('../backups/import.js');
+  const { format, keyColumn, delimiter, document: documentNumber, dryRun: isDryRun = false } = flags;
+  const prefix = flags.prefix === undefined ? undefined : parseKey(flags.prefix);
+  const options = {
+    file,
+    format,
+    prefix,
+    keyColumn,
+    delimiter,
+    documentNumber,
+    isDryRun,
+    writeCondition,
+    keepRevision,
+    json,
+    timeoutMs,
+  } as const;
+  await runInterruptibly(({ signal }) => withClient(flags, (client) => importEntries(client, { ...options, signal })));
 }
 
 function parseDelimiter(text: string): string {
@@ -188,6 +194,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
       prefix: flags.prefix,
       isDryRun: flags.dryRun === true,
       force,
+      history: historyChoiceFromFlags(flags),
       json,
       timeoutMs,
       signal,

@@ -22,9 +22,10 @@ import {
 } from '../terminal/options.js';
 import { printMessage, writeJson } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
+import { compactOption, historyChoiceFromFlags, keepHistoryOption, type HistoryFlags } from './history-choice.js';
 import { addRangeFlags, rangeFromFlags, type RangeFlags } from './keys.js';
 
-interface MirrorFlags extends ClientFlags, RangeFlags {
+interface MirrorFlags extends ClientFlags, RangeFlags, HistoryFlags {
   /** Addresses, or the name of a cluster. */
   readonly to: string | readonly string[];
   readonly toCa?: string;
@@ -76,6 +77,8 @@ export function addMirrorCommand(program: Command): void {
       ).conflicts('overwrite'),
     )
     .addOption(shortRevisionsOption('with --switch-over: '))
+    .addOption(keepHistoryOption('--switch-over'))
+    .addOption(compactOption('--switch-over'))
     .action((flags: MirrorFlags) =>
       runInterruptibly(({ signal }) => (flags.sourceLost ? runSwitchOver(flags, signal) : runMirror(flags, signal))),
     );
@@ -87,6 +90,9 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
   const { overwrite = false, switchOver = false, quietPeriod: quietMs, shortRevisions } = flags;
   if (shortRevisions && !switchOver) throw new UsageError('--short-revisions can be used only with --switch-over');
   if (quietMs !== undefined && !switchOver) throw new UsageError('--quiet-period can be used only with --switch-over');
+  const history = historyChoiceFromFlags(flags);
+  if (history !== undefined && !switchOver)
+    throw new UsageError('--keep-history and --compact can be used only with --switch-over');
   const reached = { source: false };
   const run = (source: Kvorum): Promise<void> => {
     reached.source = true;
@@ -94,7 +100,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     const mirrorTo = async (target: Kvorum): Promise<void> => {
       const warning = await findAccessWarning(source, target);
       if (warning !== undefined) printMessage(warning);
-      await followSource(new Mirror({ ...options, target, shortRevisions }), flags, signal);
+      await followSource(new Mirror({ ...options, target, shortRevisions, history }), flags, signal);
     };
     return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
@@ -114,7 +120,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 async function runSwitchOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const takeOverModule = await import('../../mirror/takeover.js');
   const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
-    takeOverModule.takeOver(target, signal, flags.shortRevisions),
+    takeOverModule.takeOver(target, signal, flags.shortRevisions, historyChoiceFromFlags(flags)),
   );
   const { phase, revision, partial } = record;
   for (const warning of warnings) printMessage(warning);

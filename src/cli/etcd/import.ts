@@ -1,6 +1,6 @@
 // `kvorum import --from-etcd`: copies the keys of a running etcd cluster as of one revision. All keys are checked
 // before anything is written. The cluster's revision is then raised past etcd's, so revisions and fencing tokens
-// keep rising for the clients that move.
+// keep rising for the clients that move, and its history is compacted, so that no watch resumes at a position of etcd.
 
 import { checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/copied-value.js';
@@ -14,6 +14,7 @@ import {
   type NumberedLine,
 } from '../backups/import.js';
 import { bumpRevisionOrWarn } from '../../mirror/raise-revision.js';
+import { compactOrWarn, withCompactionAdvice, type HistoryChoice } from '../../mirror/takeover-compaction.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import { prefixRange, readKeys, summarizeKeys, type KeyValue, type ScanSummary } from './scan.js';
@@ -24,7 +25,11 @@ export interface EtcdImportOptions extends Omit<ImportOptions, 'file' | 'prefix'
   readonly prefix?: string | undefined;
   /** Succeed even if the copied keys change in etcd during the import. */
   readonly force: boolean;
+  readonly history?: HistoryChoice;
 }
+
+/** The cluster's number of keys and its revision; `undefined` if the user may not read all keys. */
+type TargetState = { readonly count: number; readonly revision: number } | undefined;
 
 export async function importFromEtcd(
   client: KvorumClient,
@@ -41,15 +46,19 @@ export async function importFromEtcd(
   };
   const currentRevision = async (): Promise<number> =>
     (await source.range({ key: range.key, count_only: true })).header?.revision ?? revision;
-  const raisePast = async (newest: number): Promise<void> => {
-    const warning = keepRevision ? undefined : await bumpRevisionOrWarn(client, newest + 1, { timeoutMs, signal });
+  const raisePast = async (newest: number): Promise<boolean> => {
+    if (keepRevision) return false;
+    const notRaised = await bumpRevisionOrWarn(client, newest + 1, { timeoutMs, signal });
+    const warning = withCompactionAdvice(notRaised, newest + 1);
     if (warning !== undefined) printMessage(warning);
+    return warning === undefined;
   };
 
   const summary = await summarizeKeys(read('checking', revision));
   checkKeysWithinLimits(summary);
   if (options.isDryRun === true) return printEntries(client, toEntries(readKeys(source, range, revision)), options);
-  await raisePast(revision);
+  const before = await readTargetState(client, options);
+  const isRaised = await raisePast(revision);
   const counts = await copyKeys(client, read('importing', revision), options);
 
   // etcd's revision also moves when a lease expires or a key outside the prefix changes, so compare the keys.
@@ -59,6 +68,7 @@ export async function importFromEtcd(
   if (isOutdated && !force) throw sourceChangedError(revision, comparedRevision);
   const latestRevision = hasMoved ? await currentRevision() : revision;
   if (hasMoved) await raisePast(latestRevision);
+  if (isRaised) await compactAfterImport(client, { before, counts, latestRevision }, options);
   if (isOutdated) {
     printMessage(
       `warning: etcd is at revision ${latestRevision}; its changes after revision ${revision} were not copied`,
@@ -66,6 +76,35 @@ export async function importFromEtcd(
   }
   if (json) await writeJson({ ...counts, revision, latestRevision });
   else await writeLine(summarizeImport(counts, revision));
+}
+
+async function readTargetState(client: KvorumClient, { timeoutMs, signal }: EtcdImportOptions): Promise<TargetState> {
+  try {
+    return await client.countWithRevision({ timeoutMs, signal });
+  } catch (error) {
+    if (KvorumError.is(error, 'DENIED')) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * If the cluster was past etcd's revision before, this may be a rerun, and clients may have written since the first run.
+ * The compaction then ends just above etcd's positions.
+ */
+async function compactAfterImport(
+  client: KvorumClient,
+  { before, counts, latestRevision }: { before: TargetState; counts: ImportCounts; latestRevision: number },
+  options: EtcdImportOptions,
+): Promise<void> {
+  const { history, timeoutMs, signal } = options;
+  const after = await readTargetState(client, options);
+  const isFirstRun = before !== undefined && after !== undefined && before.revision <= latestRevision;
+  const revision = isFirstRun ? after.revision : latestRevision + 1;
+  const hasOtherKeys = after?.count !== counts.written + counts.same;
+  const hadOtherValues = isFirstRun && before.count > counts.same;
+  const holdsMoreThanCopy = (): Promise<boolean> => Promise.resolve(hasOtherKeys || hadOtherValues);
+  const warning = await compactOrWarn(client, { history, revision, holdsMoreThanCopy }, { timeoutMs, signal });
+  if (warning !== undefined) printMessage(warning);
 }
 
 async function* withProgress(keys: AsyncIterable<KeyValue>, label: string, total: number): AsyncGenerator<KeyValue> {

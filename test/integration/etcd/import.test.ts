@@ -13,7 +13,14 @@ import { importFromEtcd } from '../../../src/cli/etcd/import.js';
 import { EtcdSource } from '../../../src/cli/etcd/source.js';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { root } from '../../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup, runCommand, temporaryDirectory } from '../../e2e/processes.js';
+import {
+  cleanUpAll,
+  connectTo,
+  onCleanup,
+  runCommand,
+  startSingleNode,
+  temporaryDirectory,
+} from '../../e2e/processes.js';
 import { freePorts } from '../../ports.js';
 import { MixedCluster } from '../../upgrade/cluster.js';
 import { until, waitTimeoutMs } from '../../waiting.js';
@@ -110,6 +117,22 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     expect((await kv.get('k/99'))?.text()).toBe('99');
     expect(large.equals((await kv.get('large'))?.value ?? binaryKey)).toBe(true);
     expect((await kv.get(binaryKey))?.modRevision).toBeGreaterThan(revision);
+    await expect(kv.changesSince(revision)).rejects.toMatchObject({ code: 'COMPACTED' });
+  });
+
+  test('keeps the history on request or beside other keys, and a rerun discards no later history', async () => {
+    const { client, cluster } = await startSingleNode();
+    const run = async (...flags: string[]): Promise<string> =>
+      (await runImport('--json', '--prefix', 'k/', '--endpoints', cluster.endpoints.join(), ...flags)).stderr;
+    expect(await run('--keep-history')).toBe('');
+    const later = await client.put('own', '1');
+    expect(await run()).toContain('holds more than the copy');
+    await client.changesSince(revision);
+    expect(await run('--compact')).toBe('');
+    await expect(client.changesSince(revision)).rejects.toMatchObject({ code: 'COMPACTED' });
+    await client.delete('own');
+    expect(await run()).toBe('');
+    expect((await client.changesSince(later.revision - 1)).events).toHaveLength(2);
   });
 
   test('fails if etcd is written meanwhile, unless forced, and then copies the first revision', async () => {

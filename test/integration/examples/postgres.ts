@@ -8,7 +8,7 @@ import pg from 'pg';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../../src/kit/index.js';
-import { startProgram, untilPrints } from '../../e2e/processes.js';
+import { runCommand, startProgram, startSingleNode, untilPrints } from '../../e2e/processes.js';
 import { until } from '../../waiting.js';
 import { examples, numbers, type Rig } from './rig.js';
 import { startPostgres } from './servers.js';
@@ -18,6 +18,8 @@ export function postgresSuite(rig: Rig, path: string): void {
   let pool: pg.Pool;
   let environment: Record<string, string>;
   const column = async (text: string): Promise<unknown[]> => (await pool.query({ text, rowMode: 'array' })).rows.flat();
+  const rows = async () => (await column("SELECT id || '=' || value FROM users_copy ORDER BY id")).join();
+  const untilRows = (expected: string) => until(async () => (await rows()) === expected, `the rows ${expected}`);
   const prepared = () => column('SELECT gid FROM pg_prepared_xacts');
 
   beforeAll(async () => {
@@ -34,8 +36,6 @@ export function postgresSuite(rig: Rig, path: string): void {
 
   test('the copy follows puts and deletes, although it is killed and its position is compacted', async () => {
     const command = ['postgres/copy.js'];
-    const rows = async () => (await column("SELECT id || '=' || value FROM users_copy ORDER BY id")).join();
-    const untilRows = (expected: string) => until(async () => (await rows()) === expected, `the rows ${expected}`);
     await rig.kv.batch(['1', '2'].map((id) => ({ put: `users/${id}`, value: 'a' })));
     await rig.crash(command, environment, { to: 'server', marker: 'COMMIT', request: 'lost' });
     expect(await rows()).toBe('');
@@ -49,6 +49,21 @@ export function postgresSuite(rig: Rig, path: string): void {
     await rig.kv.compact((await rig.kv.put('users/3', 'c')).revision);
     rig.start(command, environment);
     await untilRows('3=c');
+  });
+
+  test('the copy gets the changes that it missed before a switch-over to a mirror', async () => {
+    const target = await startSingleNode();
+    await rig.kv.delete({ prefix: 'users/' });
+    for (const id of '1212121212') await rig.kv.put(`users/${id}`, 'a');
+    rig.start(['postgres/copy.js'], environment);
+    await untilRows('1=a,2=a');
+    await rig.killAll();
+    await rig.kv.batch([{ put: 'users/1', value: 'b' }, { delete: 'users/2' }, { put: 'users/3', value: 'b' }]);
+    const command = ['mirror', '--to', target.cluster.endpoints.join(), '--switch-over', '--quiet-period', '1ms'];
+    expect(await runCommand(command, { environment: rig.nodes.environment })).toMatchObject({ code: 0 });
+    rig.start(['postgres/copy.js'], { ...environment, ...target.environment });
+    await target.client.put('users/4', 'c');
+    await untilRows('1=b,3=b,4=c');
   });
 
   test('every committed outbox row is published once, although the relay is killed and a row commits late', async () => {

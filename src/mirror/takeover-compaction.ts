@@ -1,0 +1,51 @@
+// Compacts the history of a cluster that takes over from another one. A watch position is a bare revision, so the
+// cluster would otherwise accept a position of the other cluster, and skip the changes that the watcher has missed.
+
+import { KvorumError, type CallOptions, type Kvorum } from '../client/index.js';
+import type { Revision } from '../kv/commands.js';
+import { recordKey } from './record.js';
+
+/** The operator's choice. Without one, the history is compacted unless the target holds more than the copy. */
+export type HistoryChoice = 'keep' | 'compact' | undefined;
+
+export interface TakeoverCompaction {
+  readonly history: HistoryChoice;
+  /** Above all positions of the other cluster, and not above any write that clients made after the takeover. */
+  readonly revision: Revision;
+  /** Whether the target has other data than the copy, whose history the compaction would discard too. */
+  readonly holdsMoreThanCopy: () => Promise<boolean>;
+}
+
+/** Compacts the target, or returns a warning if the operator must decide. It is safe to repeat. */
+export async function compactOrWarn(
+  target: Kvorum,
+  { history, revision, holdsMoreThanCopy }: TakeoverCompaction,
+  options: CallOptions,
+): Promise<string | undefined> {
+  if (history === 'keep') return undefined;
+  if (history === undefined) {
+    try {
+      // This read fails with COMPACTED if an earlier run has done the work.
+      await target.get(recordKey, { ...options, revision: revision - 1 });
+      if (await holdsMoreThanCopy()) return historyKeptWarning('the target holds more than the copy', revision);
+    } catch (error) {
+      if (KvorumError.is(error, 'COMPACTED')) return undefined;
+      if (!KvorumError.is(error, 'DENIED')) throw error;
+      return historyKeptWarning('the target may hold more than the copy, which this user cannot read', revision);
+    }
+  }
+  await target.compact(revision, options);
+  return undefined;
+}
+
+/** Completes a warning of `bumpRevisionOrWarn`. A compaction is of use only after the raise. */
+export function withCompactionAdvice(notRaised: string | undefined, revision: Revision): string | undefined {
+  return (
+    notRaised &&
+    `${notRaised}, and then "kvorum compact ${revision}", so that no watch resumes at a position of the source`
+  );
+}
+
+function historyKeptWarning(reason: string, revision: Revision): string {
+  return `warning: ${reason}, so its history was kept, and a watch that resumes at a position of the source can miss changes without an error. To prevent that, run "kvorum compact ${revision}" on the target before clients move, which discards the earlier history of all its keys`;
+}
