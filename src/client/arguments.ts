@@ -9,6 +9,7 @@ import type { Condition, Guard, LeaseId, Revision } from '../kv/commands.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import { fieldLimits, timeoutMsMax, wireLimits } from '../wire/limits.js';
 import { isNodeId, nodeIdRuleText } from '../wire/node-id.js';
+import { describeUnexpectedCallback } from './callbacks.js';
 import { allowLargeValue, valueSizeLimit } from './copied-value.js';
 import { storeLimits, type ClientLimits } from './engine/limits.js';
 import type { UpdateFunction } from './api.js';
@@ -80,6 +81,7 @@ export const noOptions = Object.freeze({});
  * that is `undefined` counts as absent.
  */
 export function checkOptions<Options extends object>(options: Options, call: keyof typeof optionNames): Options {
+  if (typeof options === 'function') throw invalidArgumentError(describeUnexpectedCallback(call));
   return options === noOptions ? options : copyOptions(options, call, optionNames[call]);
 }
 

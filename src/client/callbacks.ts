@@ -1,8 +1,6 @@
 // Reports a callback that is passed to a method that takes none. JavaScript drops extra arguments, so a call such as
-// `kv.watch({ prefix }, onChange)` would otherwise succeed and never call it.
+// `kv.watch({ prefix }, onChange)` never calls it.
 
-import type { KvorumError } from '../base/errors.js';
-import { invalidArgumentError } from './arguments.js';
 import { platform } from './links/platform.js';
 
 type Method = (this: unknown, ...args: unknown[]) => unknown;
@@ -20,19 +18,31 @@ const adviceByMethod = new Map([
   ['queue', 'call take() on its result'],
 ]);
 
-/** These only warn, because failing would leave a connection open or a lock held. */
-const cleanupMethods: ReadonlySet<string> = new Set(['close', 'release', 'revoke']);
-
-export function unexpectedCallbackError(method: string, isSynchronous = false): KvorumError {
+export function describeUnexpectedCallback(method: string, isSynchronous = false): string {
   const advice = adviceByMethod.get(method) ?? (isSynchronous ? 'use what it returns' : 'await its result');
-  return invalidArgumentError(`${method} does not take a callback in this position: ${advice}`);
+  return `${method} does not take a callback in this position: ${advice}`;
+}
+
+/** Returns a check of a method's arguments. It warns the first time that a function follows the required ones. */
+export function createCallbackCheck(
+  method: string,
+  requiredCount: number,
+  isSynchronous = false,
+): (args: ArrayLike<unknown>) => void {
+  let hasWarned = false;
+  return (args) => {
+    for (let at = requiredCount; at < args.length && !hasWarned; at++) {
+      hasWarned = typeof args[at] === 'function';
+      if (hasWarned) platform.warn(describeUnexpectedCallback(method, isSynchronous));
+    }
+  };
 }
 
 /**
- * Makes the methods fail with INVALID_ARGUMENT if a function follows their required arguments. Those in `synchronous`
- * throw, and those in `asynchronous` reject. By default that is all others, so a class with internal methods must give the list.
+ * Makes each method warn once of a callback. The call is still executed, because frameworks append callbacks of their own.
+ * By default, all methods that are not in `synchronous` count as asynchronous, so a class with internal methods must give both lists.
  */
-export function rejectCallbacks<T extends object>(
+export function warnOfCallbacks<T extends object>(
   methods: T,
   synchronous: readonly (keyof T)[] = [],
   asynchronous?: readonly (keyof T)[],
@@ -40,20 +50,24 @@ export function rejectCallbacks<T extends object>(
   for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(methods))) {
     if (typeof value !== 'function' || name === 'constructor') continue;
     const method = value as Method;
-    const { length } = method;
     const isSynchronous = synchronous.includes(name as keyof T);
     if (!isSynchronous && asynchronous?.includes(name as keyof T) === false) continue;
-    const checked: Method = function (...args) {
-      for (let at = length; at < args.length; at++) {
-        if (typeof args[at] !== 'function') continue;
-        const error = unexpectedCallbackError(name, isSynchronous);
-        if (cleanupMethods.has(name)) platform.warn(error.message);
-        else if (isSynchronous) throw error;
-        else return Promise.reject(error);
-      }
-      return method.apply(this, args);
-    };
-    Object.defineProperties(checked, { name: { value: name }, length: { value: length } });
+    const checked = withCheck(method, createCallbackCheck(name, method.length, isSynchronous));
+    Object.defineProperties(checked, { name: { value: name }, length: { value: method.length } });
     Object.defineProperty(methods, name, { value: checked });
   }
+}
+
+/** An async function must remain one, because libraries such as the package async pass a callback to any other function. */
+function withCheck(method: Method, check: (args: unknown[]) => void): Method {
+  if (Reflect.get(method, Symbol.toStringTag) === 'AsyncFunction') {
+    return async function (...args) {
+      check(args);
+      return await method.apply(this, args);
+    };
+  }
+  return function (...args) {
+    check(args);
+    return method.apply(this, args);
+  };
 }

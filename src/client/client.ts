@@ -15,7 +15,7 @@ import { openBackup } from './backups/backup.js';
 import type { Backup } from './backups/types.js';
 import { submitAbortable, checkSignalAcceptsListener } from './abort-signals.js';
 import { responseOrThrow, withCallContext, writeResultOrThrow } from './call-errors.js';
-import { rejectCallbacks } from './callbacks.js';
+import { warnOfCallbacks } from './callbacks.js';
 import type { ClientClock } from './clock-types.js';
 import { createClientClock } from './clock.js';
 import { createValueFormat } from './collections/arguments.js';
@@ -789,4 +789,4 @@ export class KvorumClient implements Kvorum {
   }
 }
 
-rejectCallbacks(KvorumClient.prototype, ['watch', 'collection', 'leader', 'queue', 'range', 'on', 'off']);
+warnOfCallbacks(KvorumClient.prototype, ['watch', 'collection', 'leader', 'queue', 'range', 'on', 'off']);

@@ -14,7 +14,7 @@ import {
 } from './abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './call-errors.js';
-import { unexpectedCallbackError } from './callbacks.js';
+import { createCallbackCheck } from './callbacks.js';
 import { KvorumClient } from './client.js';
 import { ClientEngine } from './engine/engine.js';
 import type { ClientEnv, ClientNetwork } from './engine/env.js';
@@ -42,6 +42,8 @@ const leaderProbeRequest: EngineGet = {
   readFrom: 'leaderOnly',
 };
 
+const checkForCallback = createCallbackCheck('connect', 1);
+
 /**
  * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
@@ -62,7 +64,7 @@ const leaderProbeRequest: EngineGet = {
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
   // eslint-disable-next-line prefer-rest-params -- A rest parameter would become a part of the public type.
-  if (typeof options === 'function' || typeof arguments[1] === 'function') throw unexpectedCallbackError('connect');
+  checkForCallback(arguments);
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);

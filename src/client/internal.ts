@@ -17,7 +17,7 @@ export {
   checkTtl,
 } from './arguments.js';
 export { formatKey } from './call-errors.js';
-export { rejectCallbacks } from './callbacks.js';
+export { warnOfCallbacks } from './callbacks.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './collections/value-format.js';

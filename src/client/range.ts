@@ -5,7 +5,7 @@
 import { KvorumError } from '../base/errors.js';
 import type { RangeResponse } from '../wire/clients/responses.js';
 import { isAborted, abortReason } from './abort-signals.js';
-import { rejectCallbacks } from './callbacks.js';
+import { warnOfCallbacks } from './callbacks.js';
 import { Entry } from './entry.js';
 import type { Revision } from '../kv/commands.js';
 import type { EngineRange } from './engine/requests.js';
@@ -94,4 +94,4 @@ export class PagedRange implements EntryRange {
   }
 }
 
-rejectCallbacks(PagedRange.prototype);
+warnOfCallbacks(PagedRange.prototype);

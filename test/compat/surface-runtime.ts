@@ -11,6 +11,7 @@ import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import * as testing from '../../src/sim/index.js';
 import { clusterFileFields, type ClusterFileField } from '../cluster-file-fields.js';
+import { asyncSurface } from './surface-async.js';
 import { httpSurface } from './surface-http.js';
 
 const entryPoints = { kvorum: client, 'kvorum/server': server, 'kvorum/testing': testing, 'kvorum/kit': kit };
@@ -33,6 +34,7 @@ export async function runtimeSurface(): Promise<string[]> {
     ...clusterFileFields().flatMap(settingLines),
     ...Object.entries(server.defaultNodeConfig).flatMap(([name, value]) => defaultLines(name, value)),
     ...httpSurface(),
+    ...(await asyncSurface(entryPoints)),
   ];
 }
 

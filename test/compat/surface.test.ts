@@ -12,6 +12,9 @@ test('every export, command, flag, code, metric, log event, setting and route of
 
 test.each([
   'export kvorum connect',
+  'async kvorum connect',
+  'async client get',
+  'async collection get',
   'command lease grant',
   'command put --timeout env KVORUM_TIMEOUT',
   'command lock --ttl default 15s',

@@ -13,7 +13,7 @@ import type { AccessPage } from '../../wire/clients/responses.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
 import { withCallContext } from '../call-errors.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientClock } from '../clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
@@ -324,7 +324,7 @@ export class AccessClient implements Access {
   }
 }
 
-rejectCallbacks(AccessClient.prototype);
+warnOfCallbacks(AccessClient.prototype);
 
 function toPublicRole({ name, grants, verbs }: Role): AccessRole {
   return { name, grants: grants.map(given.toPublicGrant), verbs };

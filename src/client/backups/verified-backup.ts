@@ -4,7 +4,7 @@
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import { defineInspectFields } from '../printable.js';
 import { doneResult } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
@@ -80,4 +80,4 @@ export class VerifiedBackup implements Backup {
   }
 }
 
-rejectCallbacks(VerifiedBackup.prototype, ['close']);
+warnOfCallbacks(VerifiedBackup.prototype, ['close']);

@@ -5,7 +5,7 @@
 import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import * as check from '../arguments.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
 import type { KeyRange } from '../key-order.js';
@@ -244,7 +244,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 }
 
-rejectCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'entryOf']);
+warnOfCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'entryOf']);
 
 const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
 

@@ -2,7 +2,7 @@
 // decoded values.
 
 import type { Revision } from '../../kv/commands.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { Entry } from '../entry.js';
 import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
@@ -47,7 +47,7 @@ export class TypedRange<Value> implements CollectionRange<Value> {
   }
 }
 
-rejectCallbacks(TypedRange.prototype);
+warnOfCallbacks(TypedRange.prototype);
 
 /**
  * Yields each batch with typed events, omitting those of lock keys. Closing it closes the underlying
@@ -121,7 +121,7 @@ class TypedBatches<
   }
 }
 
-rejectCallbacks(TypedBatches.prototype);
+warnOfCallbacks(TypedBatches.prototype);
 
 export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implements CollectionWatch<Value> {
   readonly #watch: Watch;
@@ -156,7 +156,7 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
   }
 }
 
-rejectCallbacks(TypedWatch.prototype, ['close']);
+warnOfCallbacks(TypedWatch.prototype, ['close']);
 
 export class TypedView<Value> implements CollectionView<Value> {
   readonly #view: LiveView;
@@ -229,4 +229,4 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 }
 
-rejectCallbacks(TypedView.prototype, ['get', 'has', 'changes', 'close']);
+warnOfCallbacks(TypedView.prototype, ['get', 'has', 'changes', 'close']);

@@ -8,7 +8,7 @@ import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../k
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, cancelOnAbort, stopListening } from '../abort-signals.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
@@ -355,4 +355,4 @@ class RenewedRegistration implements Registration {
   }
 }
 
-rejectCallbacks(RenewedRegistration.prototype);
+warnOfCallbacks(RenewedRegistration.prototype);

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
 import type { Timer } from '../engine/timer-queue.js';
@@ -207,4 +207,4 @@ export class OpenLease implements Lease, RenewableLease {
   }
 }
 
-rejectCallbacks(OpenLease.prototype, [], ['keys', 'revoke']);
+warnOfCallbacks(OpenLease.prototype, [], ['keys', 'revoke']);

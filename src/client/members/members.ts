@@ -1,7 +1,7 @@
 // Implements `kv.members`: lists and changes members through the leader. Every request is idempotent, because
 // a new leader reports success for a change that has already been made.
 
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
@@ -88,7 +88,7 @@ export class MembersClient implements Members {
   }
 }
 
-rejectCallbacks(MembersClient.prototype);
+warnOfCallbacks(MembersClient.prototype);
 
 function toClusterMembers({ members }: EngineResponses['members']): ClusterMember[] {
   return members.map(({ nodeId: id, ...rest }) => ({ id, ...rest }));

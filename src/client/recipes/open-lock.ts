@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { cancelOnAbort, stopListening } from '../abort-signals.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
@@ -159,7 +159,7 @@ export class OpenLock implements Lock {
   }
 }
 
-rejectCallbacks(OpenLock.prototype);
+warnOfCallbacks(OpenLock.prototype);
 
 function releasePendingError(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
   return new KvorumError(code, `${message}; the release continues in the background`, {

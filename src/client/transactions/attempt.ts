@@ -15,7 +15,7 @@ import type {
 import type { GetResponse, RangeResponse, TransactionResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { formatKey } from '../call-errors.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
@@ -429,7 +429,7 @@ export class TransactionAttempt implements TransactionScope {
   }
 }
 
-rejectCallbacks(TransactionAttempt.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect'], ['get', 'range']);
+warnOfCallbacks(TransactionAttempt.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect'], ['get', 'range']);
 
 const nextTickByEngine = new WeakMap<ClientEngine, Promise<void>>();
 

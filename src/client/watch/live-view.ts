@@ -8,7 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
 import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTimeout } from '../arguments.js';
-import { rejectCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions } from '../options.js';
@@ -209,7 +209,7 @@ export class OpenLiveView implements LiveView {
   }
 }
 
-rejectCallbacks(OpenLiveView.prototype, ['get', 'has', 'changes', 'close'], ['reached']);
+warnOfCallbacks(OpenLiveView.prototype, ['get', 'has', 'changes', 'close'], ['reached']);
 
 /**
  * The changes of a view for one reader. For a slow reader it stores only the last entry seen of each changed

@@ -15,7 +15,7 @@ import {
   scopeControl,
   type BytesLike,
   type ScopeControl,
-  rejectCallbacks,
+  warnOfCallbacks,
 } from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
@@ -58,4 +58,4 @@ export class ForwardingScope implements TransactionScope {
   }
 }
 
-rejectCallbacks(ForwardingScope.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect']);
+warnOfCallbacks(ForwardingScope.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect']);

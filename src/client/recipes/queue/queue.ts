@@ -5,7 +5,7 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
-import { rejectCallbacks } from '../../callbacks.js';
+import { warnOfCallbacks } from '../../callbacks.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
 import type { WaitScope } from '../../wait-scope.js';
 import { commitWithoutResults } from '../retry-txn.js';
@@ -70,4 +70,4 @@ export class OpenQueue implements Queue {
   }
 }
 
-rejectCallbacks(OpenQueue.prototype);
+warnOfCallbacks(OpenQueue.prototype);
