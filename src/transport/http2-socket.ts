@@ -155,7 +155,10 @@ export class Http2Socket implements BufferHolder {
   private checkLiveness(connection: Http2Connection): void {
     const silentMs = ++this.silentCheckCount * livenessCheckMs;
     if (silentMs === pingAfterMs) connection.ping();
-    else if (silentMs >= pingAfterMs + pingTimeoutMs) this.drop();
+    if (silentMs < pingAfterMs + pingTimeoutMs) return;
+    // The process may only be frozen. GOAWAY shows it that its next call was not processed, so gRPC retries that call.
+    connection.stopAccepting();
+    this.finish();
   }
 
   private write(connection: Http2Connection): void {

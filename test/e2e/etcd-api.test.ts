@@ -202,7 +202,7 @@ describe('settings', () => {
     [{ listen: '2379' }, 'etcd.listen must be host:port or :port'],
     [{ listen: '0.0.0.0:2379' }, '0.0.0.0:2379 can be reached from other machines'],
     [{ txnOpsMax: 0 }, 'etcd.txnOpsMax must be a whole number from 1 to 4,000'],
-    [{ progress: 1 }, 'the fields are enabled, listen, advertise, metrics, txnOpsMax, progressMs'],
+    [{ progress: 1 }, 'the fields are enabled, listen, advertise, metrics, txnOpsMax, progressMs, jsonHeartbeat'],
     [{ advertise: '2379' }, 'etcd.advertise must be host:port or :port'],
     [{ advertise: '0.0.0.0:2379' }, 'etcd.advertise must be an address that clients can dial'],
     [{ advertise: { n1: 'bücher:2379' } }, 'etcd.advertise.n1 must be at most 255 ASCII characters'],

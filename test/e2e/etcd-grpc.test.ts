@@ -517,7 +517,7 @@ test('the protocol is recognised when its first bytes arrive one by one', async 
   expect((await firstReply('PUT /none HTTP/1.1\r\nhost: a\r\n\r\n')).toString()).toMatch(/^HTTP\/1.1 404/);
 });
 
-test('a silent client gets a PING, and three minutes to respond to it', async () => {
+test('a silent client gets a PING, and GOAWAY if it does not respond within three minutes', async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   const setKeepAlive = vi.spyOn(Socket.prototype, 'setKeepAlive');
   const { port, sockets } = await serve();
@@ -537,5 +537,7 @@ test('a silent client gets a PING, and three minutes to respond to it', async ()
   await untilReceived('PING liveness', 2);
   expect(sockets[0]?.isClosed).toBe(false);
   vi.advanceTimersByTime(180_000);
+  await sockets[0]?.closed;
+  await untilReceived('GOAWAY 1 NO_ERROR', 1);
   expect(sockets[0]?.isClosed).toBe(true);
 });

@@ -128,5 +128,5 @@ async function loadEtcdServers(
     await new Promise((resolve) => setImmediate(resolve));
     grpc.close();
   };
-  return { grpc, json: new JsonGateway(measured, backend), beginDrain, stop };
+  return { grpc, json: new JsonGateway(measured, backend, etcd?.jsonHeartbeat), beginDrain, stop };
 }

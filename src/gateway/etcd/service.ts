@@ -87,8 +87,11 @@ export interface ResponseStream<Response> {
   waitForDrain(): Promise<void>;
   /** Whether the call should end once the client has sent its last request and nothing remains to report. */
   readonly endsWhenIdle: boolean;
-  /** Whether the transport has no pings, so that only responses keep a quiet connection open. */
-  readonly needsHeartbeats?: boolean;
+  /**
+   * Set if the transport has no pings, so that the handler must keep a quiet connection open. It sends something that
+   * is no message, or calls `sendProgress` if the client needs one.
+   */
+  readonly sendHeartbeat?: ((sendProgress: () => void) => void) | undefined;
 }
 
 /** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */

@@ -27,6 +27,11 @@ export interface EtcdConfig {
    * milliseconds. Default: 5,000.
    */
   readonly progressMs?: number | undefined;
+  /**
+   * What a quiet watch of the JSON gateway receives every 15 seconds: a `space`, a `progress` notification, or `none`.
+   * `auto` sends a notification to Python's requests library, which etcd3gw uses, and a space to other clients. Default: `auto`.
+   */
+  readonly jsonHeartbeat?: 'auto' | 'space' | 'progress' | 'none' | undefined;
 }
 
 export const etcdDefaults = { txnOpsMax: 128, progressMs: 5_000 } as const;
@@ -66,6 +71,7 @@ export const etcdSchema = z.strictObject({
   metrics: z.boolean().optional(),
   txnOpsMax: integerSchema(1, 4_000).optional(),
   progressMs: integerSchema(100, 3_600_000).optional(),
+  jsonHeartbeat: z.enum(['auto', 'space', 'progress', 'none']).optional(),
 });
 
 /**

@@ -1,12 +1,7 @@
 // Keep-alive streams on a node that loses its leader, and quiet watches of the JSON gateway, in virtual time.
 
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { ChunkStream } from '../../../src/gateway/etcd/json/chunks.js';
-import { fromJson } from '../../../src/gateway/etcd/proto/json.js';
-import type { MethodRequest, MethodResponse } from '../../../src/gateway/etcd/proto/methods.js';
-import { RequestQueue } from '../../../src/gateway/etcd/request-queue.js';
-import { EtcdCall } from '../../../src/gateway/etcd/service.js';
-import { anonymousPrincipal } from '../../../src/server/api/caller.js';
+import { JsonGateway } from '../../../src/gateway/etcd/json/gateway.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, testSettings, untilVirtual } from './harness.js';
@@ -60,21 +55,60 @@ test('an election ends neither a keep-alive stream nor a watch', async () => {
   expect(await watch.take(1)).toMatchObject([{ events: [{ kv: { key: 'a' } }] }]);
 });
 
-test.each(['now', 'the next revision'])('a quiet JSON watch from %s gets progress notifications', async (start) => {
-  const revision = await node.put('other');
-  const request = { key: btoa('a'), start_revision: start === 'now' ? 0 : revision + 1 };
-  const requests = new RequestQueue<MethodRequest<'Watch.Watch'>>();
-  requests.push(fromJson('WatchRequest', { create_request: request }));
-  const responses: MethodResponse<'Watch.Watch'>[] = [];
-  const out = new ChunkStream<MethodResponse<'Watch.Watch'>>((response) => (responses.push(response), []));
-  const call = new EtcdCall({ principal: anonymousPrincipal });
-  const served = node.server.serveStream('Watch.Watch', requests, call, out);
-  const grpc = node.open('Watch.Watch').send({ create_request: { key: 'a' } });
-  await grpc.take(1);
+/** Returns the HTTP chunks of a JSON watch that is quiet for 31 s, and then gets a change. */
+async function watchQuietly(
+  setting: ConstructorParameters<typeof JsonGateway>[2],
+  userAgent: string,
+  start_revision = 0,
+) {
+  const abort = new AbortController();
+  const { stream } = await new JsonGateway(node.server, node.backend, setting).handle({
+    method: 'POST',
+    path: '/v3/watch',
+    query: '',
+    headers: { 'user-agent': userAgent },
+    isSecure: false,
+    identity: undefined,
+    remote: { address: '127.0.0.1', isLocal: true },
+    signal: abort.signal,
+    admit: () => undefined,
+    readBodyBytes: () =>
+      Promise.resolve(Buffer.from(JSON.stringify({ create_request: { key: btoa('a'), start_revision } }))),
+  });
   await cluster.advance(31_000);
-  const progress = { watch_id: 0n, header: expect.objectContaining({ revision }) as unknown };
-  expect(responses).toEqual([{ ...progress, created: true }, progress, progress]);
+  await node.put('a');
+  await cluster.advance(1_000);
+  abort.abort();
+  const chunks: string[] = [];
+  for await (const parts of stream as AsyncIterable<Uint8Array[]>) {
+    chunks.push(Buffer.concat(parts).toString());
+    if (chunks.at(-1)?.includes('"events"')) break;
+  }
+  expect(chunks.at(-1)).toContain('"events"');
+  return chunks;
+}
+
+test.each([
+  [undefined, 'lua-resty-http/0.17', [' ', ' ']],
+  ['space', 'python-requests/2.28', [' ', ' ']],
+  ['none', 'python-requests/2.28', []],
+] as const)('with the setting %s, a quiet JSON watch of %s gets no message', async (setting, userAgent, heartbeats) => {
+  const grpc = node.open('Watch.Watch').send({ create_request: { key: 'quiet' } });
+  await grpc.take(1);
+  expect((await watchQuietly(setting, userAgent)).slice(1, -1)).toEqual(heartbeats);
   expect(grpc.responses).toEqual([]);
-  call.cancel();
-  await served;
 });
+
+test.each([
+  [undefined, 'python-requests/2.28', 'now'],
+  ['progress', 'curl/8', 'the next revision'],
+] as const)(
+  'with the setting %s, a quiet JSON watch of %s from %s gets progress notifications',
+  async (setting, userAgent, start) => {
+    const revision = await node.put('other');
+    const chunks = await watchQuietly(setting, userAgent, start === 'now' ? 0 : revision + 1);
+    const progress = { header: expect.objectContaining({ revision: `${revision}` }) as unknown };
+    const results = chunks.slice(0, -1).map((chunk) => (JSON.parse(chunk) as { result: unknown }).result);
+    expect(results).toEqual([{ ...progress, created: true }, progress, progress]);
+  },
+);

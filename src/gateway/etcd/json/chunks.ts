@@ -7,6 +7,10 @@ import type { ResponseStream } from '../service.js';
 const unsentBytesMax = 262_144;
 const resultStart = Buffer.from('{"result":');
 const resultEnd = Buffer.from('}\n');
+/** Without a newline, it becomes leading whitespace of the next message. lua-resty-etcd would fail on an empty line. */
+const space = Buffer.from(' ');
+
+export type JsonHeartbeat = 'space' | 'progress' | 'none';
 
 /** The buffers of one message. */
 type Chunk = readonly Uint8Array[];
@@ -18,7 +22,7 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
    * cache if the response stayed open.
    */
   readonly endsWhenIdle = true;
-  readonly needsHeartbeats = true;
+  private readonly heartbeat: JsonHeartbeat;
   private readonly format: ResponseFormatter<Response>;
   private chunks: Chunk[] = [];
   private unsentBytes = 0;
@@ -26,8 +30,9 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
   private wakeReader: (() => void) | undefined;
   private readonly drainWaiters: (() => void)[] = [];
 
-  constructor(format: ResponseFormatter<Response>) {
+  constructor(format: ResponseFormatter<Response>, heartbeat: JsonHeartbeat) {
     this.format = format;
+    this.heartbeat = heartbeat;
   }
 
   get isEmpty(): boolean {
@@ -40,6 +45,11 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
 
   send(response: Response, shared: readonly Response[] = []): void {
     if (!this.isEnded) this.push([resultStart, ...this.format(response, shared), resultEnd]);
+  }
+
+  sendHeartbeat(sendProgress: () => void): void {
+    if (this.heartbeat === 'progress') sendProgress();
+    else if (this.heartbeat === 'space' && !this.isEnded) this.push([space]);
   }
 
   waitForDrain(): Promise<void> {

@@ -17,7 +17,7 @@ import { largeResponseBytes, stringifyInSlices } from '../proto/slices.js';
 import { RequestQueue } from '../request-queue.js';
 import { EtcdCall, ChunkedResponse, requestBytesMax, type EtcdServer } from '../service.js';
 import { parseBody } from './body.js';
-import { ChunkStream } from './chunks.js';
+import { ChunkStream, type JsonHeartbeat } from './chunks.js';
 
 type Request = MethodRequest<MethodName>;
 
@@ -48,8 +48,14 @@ export class JsonGateway {
   private readonly server: EtcdServer;
   private readonly backend: Pick<Backend, 'env' | 'classifyClient'>;
   private readonly parseQueue: ParseQueue;
+  private readonly heartbeat: JsonHeartbeat | 'auto';
 
-  constructor(server: EtcdServer, backend: Pick<Backend, 'env' | 'classifyClient'>) {
+  constructor(
+    server: EtcdServer,
+    backend: Pick<Backend, 'env' | 'classifyClient'>,
+    heartbeat: JsonHeartbeat | 'auto' = 'auto',
+  ) {
+    this.heartbeat = heartbeat;
     this.server = server;
     this.backend = backend;
     this.parseQueue = new ParseQueue(backend.env);
@@ -73,12 +79,21 @@ export class JsonGateway {
       const call = (caller.call = this.createCall(request));
       return await (methods[name].kind === 'unary'
         ? this.serveUnary(name, messages, call)
-        : this.serveStream(name, messages, call));
+        : this.serveStream(name, messages, call, this.chooseHeartbeat(request)));
     } catch (error) {
       const { code, message } = toEtcdError(error);
       // Older clients read `error`, newer ones `message` (patroni#3525).
       return jsonResponse(toHttpStatus(code), { error: message, code, message });
     }
+  }
+
+  /**
+   * APISIX takes a message that it did not request for lost data. etcd3gw ignores such a message, but parses each chunk
+   * as JSON and so fails on a space. It sends only the user agent of its HTTP library.
+   */
+  private chooseHeartbeat({ headers }: ApiRequest): JsonHeartbeat {
+    if (this.heartbeat !== 'auto') return this.heartbeat;
+    return String(headers['user-agent']).startsWith('python-requests/') ? 'progress' : 'space';
   }
 
   private createCall(request: ApiRequest): EtcdCall {
@@ -114,13 +129,21 @@ export class JsonGateway {
   }
 
   /** The status line waits for the first message, so that an immediate failure has its HTTP status. */
-  private async serveStream(name: MethodName, messages: readonly Request[], call: EtcdCall): Promise<ApiResponse> {
+  private async serveStream(
+    name: MethodName,
+    messages: readonly Request[],
+    call: EtcdCall,
+    heartbeat: JsonHeartbeat,
+  ): Promise<ApiResponse> {
     const { kind, request, response } = methods[name];
     const requests = new RequestQueue<Request>();
     for (const message of messages) requests.push(message);
     if (messages.length === 0 && kind !== 'bidi') requests.push(fromJson(request, {}));
     requests.end();
-    const out = new ChunkStream<MethodResponse<MethodName>>((own, shared) => stringifyCached(response, own, shared));
+    const out = new ChunkStream<MethodResponse<MethodName>>(
+      (own, shared) => stringifyCached(response, own, shared),
+      heartbeat,
+    );
     let status = 200;
     const fail = ({ code, message }: EtcdError): void => {
       const http_code = toHttpStatus(code);

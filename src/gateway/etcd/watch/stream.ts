@@ -28,10 +28,7 @@ const progressRetryMsMax = 500;
 const progressThrottleWatcherCount = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
-/**
- * A stream that needs heartbeats gets a progress notification after this much silence, so that firewalls and proxies keep
- * its connection. Whitespace would not do, because etcd3gw parses every chunk as JSON.
- */
+/** A stream without pings gets a heartbeat after this much silence, so that firewalls and proxies keep its connection. */
 const heartbeatAfterMs = 15_000;
 
 /** What all watch streams of a node share. */
@@ -94,7 +91,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
       this.finishServing = (error) => (error === undefined ? resolve() : reject(error));
       if (this.call.isCancelled) return this.end();
       this.call.signal.addEventListener('abort', () => this.end());
-      if (this.responses.needsHeartbeats === true) this.scheduleHeartbeat(heartbeatAfterMs);
+      if (this.responses.sendHeartbeat !== undefined) this.scheduleHeartbeat(heartbeatAfterMs);
       this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
     });
   }

@@ -156,9 +156,10 @@ export class Watcher implements WatchListener, RevisionEventCollector {
     if (revision !== undefined) this.send({}, revision);
   }
 
-  /** Like `notifyProgress`, but repeats the last header if the watch may name no later revision. */
+  /** If the heartbeat is a progress notification, it repeats the last header if the watch may name no later revision. */
   sendHeartbeat(): void {
-    if (!this.isCreatePending) this.send({}, this.syncedRevision() ?? this.reportedRevision);
+    if (this.isCreatePending) return;
+    this.owner.responses.sendHeartbeat?.(() => this.send({}, this.syncedRevision() ?? this.reportedRevision));
   }
 
   onEvents(frames: readonly WatchEvent[], bytes: number, hasMore: boolean): void {
