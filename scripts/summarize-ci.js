@@ -1,4 +1,4 @@
-// Prints the end of the output of .ci/run and .ci/release: the slowest test files, each stage's result, what
+// Prints the end of the output of .ci/run and .ci/release: each stage's slowest test files and result, what
 // failed, and the totals. Exits with 1 unless every stage passed.
 //
 //   node scripts/summarize-ci.js <directory> <stage>...
@@ -6,23 +6,25 @@
 // The directory holds Vitest's JSON reports, and a file `<stage>.stage` with the result and seconds of each stage.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { basename, join, relative } from 'node:path';
 
-const slowestCount = 20;
+const slowestCount = 10;
 
 const [directory, ...names] = process.argv.slice(2);
 const read = (file) => readFileSync(join(directory, file), 'utf8');
-const reports = readdirSync(directory)
-  .filter((file) => file.endsWith('.json'))
-  .map((file) => JSON.parse(read(file)));
+const reportFiles = readdirSync(directory).filter((file) => file.endsWith('.json'));
+const reports = reportFiles.map((file) => JSON.parse(read(file)));
 const files = reports.flatMap(({ testResults }) => testResults);
 const sum = (field) => reports.reduce((total, report) => total + report[field], 0);
 const firstLines = (message) => message.split('\n').slice(0, 4).join(' ').replace(/\s+/g, ' ').slice(0, 300);
 const seconds = ({ startTime, endTime }) => Math.round((endTime - startTime) / 1_000);
 
-if (files.length > 0) console.log('slowest files, in elapsed time:');
-for (const file of files.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, slowestCount))
-  console.log(`${String(seconds(file)).padStart(6)} s  ${relative('.', file.name)}`);
+for (const [index, { testResults }] of reports.entries()) {
+  if (testResults.length < 2) continue;
+  console.log(`slowest files of ${basename(reportFiles[index], '.json')}, in elapsed time:`);
+  for (const file of testResults.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, slowestCount))
+    console.log(`${String(seconds(file)).padStart(6)} s  ${relative('.', file.name)}`);
+}
 
 let failedStages = 0;
 for (const name of names) {

@@ -232,22 +232,22 @@ describe('transact', () => {
     const work = clients.map(async (kv, index) => {
       for (let round = 0; round < 40; round++) await move(kv, round + index);
     });
-    const looks = (async () => {
-      for (let poll = 0; poll < 30; poll++) {
-        const { results } = await first.txn({ success: [{ range: { prefix: 'account/' } }] }, { timeoutMs: 60_000 });
-        const sum = results[0]?.entries?.reduce((total, entry) => total + Number(entry.text()), 0);
-        expect(sum).toBe(400);
-      }
-    })();
-    for (let kill = 0; kill < 3; kill++) {
-      await cluster.advance(1_000);
-      const leader = cluster.leader ?? cluster.nodes[0];
+    const transferCount = clients.length * 40;
+    const checkSum = async (): Promise<void> => {
+      const { results } = await first.txn({ success: [{ range: { prefix: 'account/' } }] }, { timeoutMs: 60_000 });
+      expect(results[0]?.entries?.reduce((total, entry) => total + Number(entry.text()), 0)).toBe(400);
+    };
+    for (const killAfter of [20, 50, 80]) {
+      while (moved < killAfter) await checkSum();
+      expect(moved, 'the transfers before a kill').toBeLessThan(killAfter + 20);
+      const leader = cluster.leader as string;
       cluster.kill(leader);
-      await cluster.advance(2_000);
+      await checkSum();
       cluster.restart(leader);
     }
-    await Promise.all([...work, looks]);
-    expect(moved).toBeGreaterThan(50);
+    await Promise.all(work);
+    await checkSum();
+    expect(moved).toBe(transferCount);
   });
 });
 

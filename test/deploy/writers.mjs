@@ -12,20 +12,14 @@ import { connect } from 'kvorum';
 const service = 'kvorum.default.svc:7401';
 const timeoutMs = 10_000;
 const pauseMs = 200;
-/** For pods without a pause before their stop. Such a pod refuses a connection, or ignores it once its address is gone. */
-const retriesConnections = process.argv.includes('--retry-connections');
-const connectTimeoutMs = 2_000;
 const acknowledgedFile = 'acknowledged.txt';
 
 const tlsFiles = { ca: 'certs/ca.crt', cert: 'certs/user-writer.crt', key: 'certs/user-writer.key' };
 const tls = Object.fromEntries(Object.entries(tlsFiles).map(([name, path]) => [name, readFileSync(path)]));
 const kv = await connect({ endpoints: [service], tls: tlsFiles, timeoutMs });
-const createEtcdClient = () => new Client(service, credentials.createSsl(tls.ca, tls.key, tls.cert));
-let etcd = createEtcdClient();
+const etcd = new Client(service, credentials.createSsl(tls.ca, tls.key, tls.cert));
 const keepAliveAgent = new Agent({ ...tls, keepAlive: true });
 const closingAgent = new Agent(tls);
-
-class NotConnectedError extends Error {}
 
 function putOverHttp(agent, key) {
   return new Promise((resolve, reject) => {
@@ -38,23 +32,12 @@ function putOverHttp(agent, key) {
     call.on('error', (error) =>
       reject(Object.assign(error, { isIdleReset: call.reusedSocket && error.code === 'ECONNRESET' })),
     );
-    const abandonDial = () => call.socket?.connecting && call.destroy(new NotConnectedError('no TCP connection'));
-    if (retriesConnections) setTimeout(abandonDial, connectTimeoutMs).unref();
     call.end('x');
   });
 }
 
-async function awaitGrpcConnection() {
-  const error = await new Promise((resolve) => etcd.waitForReady(Date.now() + connectTimeoutMs, resolve));
-  if (!error) return;
-  etcd.close();
-  etcd = createEtcdClient();
-  throw new NotConnectedError('no gRPC connection');
-}
-
 /** This is plain gRPC, because the retries of an etcd client would hide failures. */
-async function putOverGrpc(key) {
-  if (retriesConnections) await awaitGrpcConnection();
+function putOverGrpc(key) {
   // A PutRequest with only its first field, for a key of less than 128 bytes.
   const message = Buffer.concat([Buffer.of(0x0a, key.length), Buffer.from(key)]);
   const unchanged = (bytes) => bytes;
@@ -81,10 +64,7 @@ async function write(put, key) {
       appendFileSync(acknowledgedFile, `${key}\n`);
       return retries;
     } catch (error) {
-      // gRPC gives the system's error code only in its message.
-      const isUnconnected = error instanceof NotConnectedError || /ECONNREFUSED|EHOSTUNREACH/.test(error.message);
-      const mayRetry = error.isIdleReset || (retriesConnections && isUnconnected);
-      if (!mayRetry || performance.now() >= deadlineMs) throw error;
+      if (!error.isIdleReset || performance.now() >= deadlineMs) throw error;
       console.log(`retrying ${key}: ${error.message}`);
       await sleep(pauseMs);
     }

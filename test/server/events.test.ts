@@ -8,7 +8,11 @@ import type { Logger } from '../../src/base/env.js';
 import { raftSettings } from '../../src/raft/config.js';
 import type { NodeEventByKind } from '../../src/server/events.js';
 import { EventLog } from '../../src/server/observability/event-log.js';
-import { nodeEventKinds, type UnauthenticatedEventKind } from '../../src/server/observability/log-messages.js';
+import {
+  logMessageFor,
+  nodeEventKinds,
+  type UnauthenticatedEventKind,
+} from '../../src/server/observability/log-messages.js';
 import { VirtualTime } from '../fake-time.js';
 
 const source = fileURLToPath(new URL('../../src/', import.meta.url));
@@ -174,6 +178,7 @@ describe('log output caused by unauthenticated connections', () => {
       closed,
     }),
     certificateRefused: () => ({ kind: 'certificateRefused', address: message, reason: message }),
+    grpcProtocolError: () => ({ kind: 'grpcProtocolError', address: message, code: 'PROTOCOL_ERROR', reason: message }),
     httpRequestFailed: () => ({ kind: 'httpRequestFailed', path: message, error: message }),
     memberChangeRefused: () => ({ kind: 'memberChangeRefused', code: 'DENIED', reason: message }),
     formatRaiseRefused: (level) => ({
@@ -183,6 +188,11 @@ describe('log output caused by unauthenticated connections', () => {
       reason: message,
     }),
   };
+
+  test('has only the kinds that are listed here', () => {
+    const kinds = nodeEventKinds.filter((kind) => logMessageFor({ kind } as never).isUnauthenticated);
+    expect(Object.keys(worst).sort()).toEqual(kinds.sort());
+  });
 
   test('stays below 20 kB a minute, however many links they open', () => {
     const time = new VirtualTime();

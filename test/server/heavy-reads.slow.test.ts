@@ -27,7 +27,7 @@ function bigPut(sequence: number, key: string, valueBytes: number): Command {
 
 function conflictingWrite(caller: FakeCaller, requestId: number) {
   const decoded = command(put('big', 'v', ifRevision(9_999)), requestId) as ClientCommand;
-  return { caller, requestId, encodedCommand: new Uint8Array(0), command: decoded };
+  return { caller, requestId, encodedCommand: new Uint8Array(0), command: decoded, arrivedMs: 0, timeoutMs: 10_000 };
 }
 
 describe('conflicts on a large value', () => {

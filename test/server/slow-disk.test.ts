@@ -51,7 +51,14 @@ describe('reads on a slow store', () => {
       world.reads.submit(caller, { kind: 'range', requestId: 32, ...request, ...span, revision: 3 });
       const conflicting = command(put('a', 'v', ifRevision(99)), 22) as ClientCommand;
       world.requests.respondToWrite(
-        { caller, requestId: 33, encodedCommand: new Uint8Array(0), command: conflicting },
+        {
+          caller,
+          requestId: 33,
+          encodedCommand: new Uint8Array(0),
+          command: conflicting,
+          arrivedMs: 0,
+          timeoutMs: 10_000,
+        },
         { code: 'CONFLICT', revision: 12, count: 0 },
       );
       world.ticks(30);

@@ -23,6 +23,8 @@ interface Operation {
   readonly pathPart?: string;
   /** The calls of the last node's start count too. */
   readonly includesStart?: boolean;
+  /** The store exceeds the memory that the node sees, so LevelDB reads tables with `pread` instead of mapping them. */
+  readonly isUnmapped?: boolean;
   run(model: Model, kv: Kvorum, nodes: Nodes): Promise<void>;
 }
 
@@ -33,7 +35,7 @@ async function catchUp(model: Model, _: Kvorum, nodes: Nodes): Promise<void> {
   if (!nodes.ids.some((id) => nodes.hasExited(id))) await model.checkRange(await nodes.connect(['n3']));
 }
 
-export const operations = {
+const mappedOperations = {
   get: { run: (model, kv) => model.checkGets(kv) },
   range: { run: (model, kv) => model.checkRange(kv, { limit: 900 }) },
   'reverse range': { run: (model, kv) => model.checkRange(kv, { reverse: true, limit: 900 }) },
@@ -69,6 +71,20 @@ export const operations = {
   'snapshot sending': { faulty: ['n1', 'n2'], pathPart: '.ldb', run: catchUp },
   'snapshot receiving': { faulty: ['n3'], size: smallSize, pathPart: '-2', run: catchUp },
 } satisfies Record<string, Operation>;
+
+const unmapped = (operation: Operation): Operation => ({ ...operation, isUnmapped: true, pathPart: '.ldb' });
+
+export const operations = {
+  ...mappedOperations,
+  'unmapped get': unmapped(mappedOperations.get),
+  'unmapped range': unmapped(mappedOperations.range),
+  'unmapped reverse range': unmapped(mappedOperations['reverse range']),
+  'unmapped count': unmapped(mappedOperations.count),
+  'unmapped backup': unmapped(mappedOperations.backup),
+  'unmapped write': unmapped(mappedOperations.write),
+};
+
+const smallMachineEnvironment = { NODE_OPTIONS: `--import=${new URL('small-machine.js', import.meta.url).href}` };
 
 function historyLogBytes({ directory }: Nodes): number {
   const history = join(directory, 'n1/db/history');
@@ -108,7 +124,8 @@ export async function runPoint(
   const model = fixture.model.copy();
   nodes.reset(fixture.nodes);
   const injector = new Injector(library, nodes.directory);
-  const start = (id: string): void => nodes.start(id, faulty.includes(id) ? injector.environment : {});
+  const environment = { ...injector.environment, ...(operation.isUnmapped && smallMachineEnvironment) };
+  const start = (id: string): void => nodes.start(id, faulty.includes(id) ? environment : {});
   const first = includesStart ? [] : nodes.ids.slice(0, 2);
   try {
     first.forEach(start);

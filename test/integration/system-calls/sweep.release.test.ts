@@ -17,6 +17,9 @@ const progressDirectory = process.env['KVORUM_TEST_SWEEP_PROGRESS'];
 const allFaults = Object.keys(faults) as FaultName[];
 /** Every run opens and maps tables, and its node writes and syncs when it stops. */
 const commonFaults: FaultName[] = ['open', 'shortage', 'mmap', 'write', 'fsync'];
+const tableReadFaults: FaultName[] = ['open', 'shortage', 'read'];
+/** An unmapped range makes over a thousand reads, which all take the same path through the code. */
+const unmappedPointsMax = 40;
 /** The faults whose calls occur in every run. Other calls come from background work, which a run may miss. */
 const requiredFaults: Record<keyof typeof operations, readonly FaultName[]> = {
   get: commonFaults,
@@ -32,6 +35,12 @@ const requiredFaults: Record<keyof typeof operations, readonly FaultName[]> = {
   'log recovery': ['open', 'shortage', 'read', 'write', 'fsync'],
   'snapshot sending': ['open', 'shortage', 'read'],
   'snapshot receiving': allFaults,
+  'unmapped get': tableReadFaults,
+  'unmapped range': tableReadFaults,
+  'unmapped reverse range': tableReadFaults,
+  'unmapped count': tableReadFaults,
+  'unmapped backup': tableReadFaults,
+  'unmapped write': tableReadFaults,
 };
 
 /** A test stops after this many failed points. It continues until then, because a rerun is slow. */
@@ -57,7 +66,7 @@ describe.runIf(process.platform === 'linux')('a failed system call', () => {
         if (passedPath && existsSync(passedPath)) skip('it has passed with the same inputs');
         const [rig, callCounts] = await (counted ??= count());
         const calls = callCounts[fault];
-        const points = Math.min(calls, pointsMax);
+        const points = Math.min(calls, pointsMax, 'isUnmapped' in operation ? unmappedPointsMax : Infinity);
         let injected = 0;
         const errors: unknown[] = [];
         for (let at = 0; at < points && errors.length < reportedErrorsMax; at++) {

@@ -11,6 +11,8 @@ type OperationName = keyof typeof operations;
 const shortForm: readonly [OperationName, Point][] = [
   ['count', { fault: 'open', nth: 1, pathPart: '.ldb' }],
   ['range', { fault: 'mmap', nth: 1 }],
+  // With mapped tables, a range makes at most one read.
+  ['unmapped range', { fault: 'read', nth: 300 }],
   ['watch', { fault: 'read', nth: 1, pathPart: '.ldb' }],
   ['write', { fault: 'fsync', nth: 2 }],
   ['bulk write', { fault: 'shortage', nth: 1, pathPart: '.ldb' }],
