@@ -28,7 +28,6 @@ const benchmarks = new Map([
   ['mirror', 'the lag of a mirror cluster'],
   ['neighbour', 'the latency of a quiet service beside a busy one'],
   ['new-connections', 'a renewal on a new connection to a busy node, compared with one on an open connection'],
-  ['new-connections', 'a renewal on a new connection to a busy node, compared with one on an open connection'],
   ['operations', 'replacing running members, compacting and scrubbing under load'],
   ['overload', 'the puts that complete in time at two and five times the capacity'],
   ['peers', 'throughput compared with etcd, ZooKeeper, NATS KV or Redis'],

@@ -197,12 +197,16 @@ async function openRestoreFlagFile(
   return openRestoreSource([restore], dataDirectory, flags, signal);
 }
 
-async function runStart(flags: StartFlags): Promise<void> {
-  checkRestoreFlags(flags);
+function configureProcess(): void {
   // LevelDB creates its files with the process's umask. Keep the data private to this account.
   process.umask(0o077);
   limitHeapGrowth(process.execArgv);
   limitBufferPool();
+}
+
+async function runStart(flags: StartFlags): Promise<void> {
+  checkRestoreFlags(flags);
+  configureProcess();
   const stopRequested = waitForStopSignal();
   const stopping = new AbortController();
   let server: RunningServer | undefined = undefined;
@@ -220,7 +224,8 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   const enableReloads = reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
-  (await import('../../server/resources/table-mappings.js')).limitMappingsToMemory(cluster.node.memory.budgetBytes);
+  const { limitMappingsToMemory } = await import('../../server/resources/table-mappings.js');
+  limitMappingsToMemory(cluster.node.memory.budgetBytes);
   let source: RestoreSource | undefined;
   try {
     const initialAccess = await loadInitialAccess(flags.initialAccess, dataDirectory);
