@@ -86,7 +86,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     'TD12',
     'a busy key parks tasks that have left their partition',
     [
-      'kit/task/claimer.ts',
+      'kit/task/claim-steps.ts',
       '[isQueued, ...queuedBehind.map((entry) => ({ key: entry.key, exists: true }))]',
       '[isQueued]',
     ],

@@ -22,7 +22,7 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     'TO3',
     'an overdue handler does not count towards running',
-    ['kit/task/claim-limiter.ts', 'runningMax - claimedCount - overdueCount', 'runningMax - claimedCount'],
+    ['kit/task/claim-limiter.ts', 'running - claimKeys.size - overdueKeys.size', 'running - claimKeys.size'],
     ['test/kit/task/limits.slow.test.ts', 'an overdue handler counts as running until it returns'],
   ),
   mutant(

@@ -19,13 +19,13 @@ export const taskMutants: readonly Mutant[] = [
   mutant(
     'KT3',
     'a claim does not compare that the entry is still in its partition',
-    ['kit/task/claimer.ts', 'compare: [isQueued], success: claim', 'compare: [], success: claim'],
+    ['kit/task/claim-steps.ts', 'compare: [isQueued], success: claim', 'compare: [], success: claim'],
     ['test/kit/task/races.slow.test.ts', 'of an entry that another worker took does nothing (key undefined)'],
   ),
   mutant(
     'KT4',
     'an entry that another worker took still waits for its key',
-    ['kit/task/claimer.ts', 'compare: areQueued, success: park', 'compare: [], success: park'],
+    ['kit/task/claim-steps.ts', 'compare: areQueued, success: park', 'compare: [], success: park'],
     ['test/kit/task/races.slow.test.ts', 'of an entry that another worker took does nothing (key k)'],
   ),
   mutant(
@@ -37,7 +37,7 @@ export const taskMutants: readonly Mutant[] = [
   mutant(
     'KT6',
     'a claim does not compare that its ordering key is free',
-    ['kit/task/claimer.ts', 'compare: [...areQueued, { key: counter, exists: false }],', 'compare: areQueued,'],
+    ['kit/task/claim-steps.ts', 'compare: [...areQueued, { key: counter, exists: false }],', 'compare: areQueued,'],
     ['test/kit/task/task.test.ts', 'is kept through a delayed retry and by a dead letter, while other keys go on'],
   ),
   mutant(

@@ -7,7 +7,7 @@ const layouts = [
   {
     marker: /q\/[\da-f]\/[\da-f]{20}$/,
     registration: { key: /w\/[^/]+$/, value: /^\{"format":\d/ },
-    below: /^((t|q|at|kw|run|dead|x|j|h|m|cancel|abandoned|k|kh|cron|ct|w|overdue)\/|(limits|gate|fence)$)/,
+    below: /^((t|q|at|kw|run|dead|x|j|h|m|cancel|abandoned|k|kh|loc|cron|ct|w|overdue)\/|(limits|gate|fence|rescan)$)/,
   },
   {
     marker: /(?<![a-z])e\/[\da-f]{20}$/,

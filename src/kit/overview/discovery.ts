@@ -43,7 +43,7 @@ const childPattern = /^(.*[^\p{L}\p{N}])([a-z]+\/|about)$/su;
 const indexNames = ['q/', 'at/', 'kw/', 'run/', 'dead/', 'x/'];
 /** The directories that hold no other queue or log. The followers of a log, in `c/`, can have task queues. */
 const ownNamesByKind = {
-  log: ['e/', 's/'],
+  log: ['e/', 's/', 'f/'],
   queue: [
     ...indexNames,
     't/',
@@ -52,6 +52,7 @@ const ownNamesByKind = {
     'm/',
     'k/',
     'kh/',
+    'loc/',
     'w/',
     'cron/',
     'ct/',

@@ -8,7 +8,7 @@ import { tryParseRecord } from '../common/json-record.js';
 import { forEachInBatches, isOpen, readChildGroups, readChildRecords, type ChildRecord } from './child-records.js';
 import { TaskKeys } from './layout.js';
 import type { LocatedTask } from './locate.js';
-import { buildMoveToReady } from './moves.js';
+import { buildReturnToReady } from './moves.js';
 import {
   commitStateChange,
   mustLeavePartitionFirst,
@@ -142,7 +142,9 @@ async function cancelTask(
     if (record.header.decision === 'undo' && (await kv.get(request.put)) !== undefined) return true;
     // Only a worker can undo the steps.
     const makeReady =
-      location.state === 'delayed' ? [{ delete: location.key }, buildMoveToReady(layout, location.queueEntry)] : [];
+      location.state === 'delayed'
+        ? [{ delete: location.key }, ...buildReturnToReady(layout, location.queueEntry)]
+        : [];
     return { compare: [], success: [request, ...makeReady], isLast: true };
   };
   const isCancelled = await commitStateChange(kv, layout, id, plan);

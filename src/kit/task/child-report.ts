@@ -8,7 +8,7 @@ import { parseRecord } from '../common/json-record.js';
 import type { ParentLink } from './envelope.js';
 import { TaskKeys } from './layout.js';
 import { Mailbox } from './mailbox.js';
-import { buildMoveToReady, type OrderingKeyRelease } from './moves.js';
+import { buildReturnToReady, type OrderingKeyRelease } from './moves.js';
 import { encodeStoredRecord, type StoredOutcome, type StoredRecord, type TaskQueueEntry } from './records.js';
 
 /** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
@@ -76,7 +76,7 @@ export async function planReportToParent(
       { key: mailbox.openChildrenKey, value: '1' },
       { key, value: queueEntryJson },
     ],
-    success: [{ delete: key }, buildMoveToReady(layout, JSON.parse(queueEntryJson) as TaskQueueEntry)],
+    success: [{ delete: key }, ...buildReturnToReady(layout, JSON.parse(queueEntryJson) as TaskQueueEntry)],
   };
   return {
     compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],

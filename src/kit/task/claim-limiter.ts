@@ -1,24 +1,33 @@
-// Enforces the limits of a queue in one worker. A limited claim reads the key `gate`, then counts run/, and compares
-// and rewrites `gate` in its commit. Claims are thus serialized, and run/ can only have shrunk since the count. Ending
-// a task needs no decrement, so a crash leaks nothing. Overdue handlers count like tasks in run/ (`overdue.ts`).
+// Enforces the limits of a queue in one worker. One watch mirrors the key `gate` and the keys in run/, so the worker
+// knows both at one revision. A limited claim compares and rewrites `gate`. Claims are thus serialized, and run/ can only
+// have shrunk since that revision. Ending a task needs no decrement, so a crash leaks nothing. Overdue handlers count
+// like tasks in run/ (`overdue.ts`).
 
 import type { Entry } from '../../client/index.js';
+import { singleKeyRange } from '../common/changes.js';
 import { clockErrorMsMax } from '../common/cluster-clock.js';
 import { parseRecord } from '../common/json-record.js';
 import { isLimited, isPaused, parseLimits, type StoredLimits } from './limits.js';
 import type { TaskTransition } from './moves.js';
-import { watchKeys } from './notifications.js';
+import { mirrorKeys, type KeyChange } from './notifications.js';
 import type { QueueContext } from './settings.js';
 import { addStarts, clampStarts, countStarts, removeStart, trimStarts, type RecentTaskStarts } from './start-log.js';
 
 /** The longest wait for the rate. It limits how late a claim is if the wall clock jumps forward. */
 const recheckMsMax = 10_000;
+/** The watch normally reports a repaired gate sooner. */
+const repairWaitMs = 100;
 const refundAttemptsMax = 10;
 
 /** Allows one transaction to claim up to `count` tasks of a limited queue. */
 export interface ClaimPermit {
   readonly taskCount: number;
+  readonly limitsRevision: number;
   readonly claimGateKeyRevision: number;
+  /** How many times the gate has been written. All workers see the same number. */
+  readonly gateVersion: number;
+  /** Identifies the state of the gate within this worker. */
+  readonly gateChangeCount: number;
   readonly recentTaskStarts: RecentTaskStarts;
 }
 
@@ -32,22 +41,22 @@ export interface ClaimLimiterHost {
 }
 
 export class ClaimLimiter {
-  /** The limits must be read before the next claim. */
-  areLimitsStale = true;
   readonly #host: ClaimLimiterHost;
   #limits: StoredLimits = {};
   #limitsRevision = 0;
-  /** run/ was full, and no key has left it since. */
-  #isAtRunningLimit = false;
-  /** The monotonic time before which the rate allows no claim. */
-  #rateLimitedUntilMs = 0;
-  #runningTasksWatch: AbortController | undefined;
+  /** The revision of the store at which the limits were last seen. */
+  #limitsSeenAtRevision = 0;
+  #mirrorController: AbortController | undefined;
+  /** `undefined` until the watch has delivered the current keys. */
+  #mirror: { gate: Entry | undefined; readonly claimKeys: Set<string>; readonly overdueKeys: Set<string> } | undefined;
+  #gateChangeCount = 0;
+  #usedGateChangeCount = -1;
   /** Refunds are made one at a time, because each compares the gate. */
   #lastRefund: Promise<void> = Promise.resolve();
 
   constructor(host: ClaimLimiterHost) {
     this.#host = host;
-    host.signal.addEventListener('abort', () => this.#runningTasksWatch?.abort());
+    host.signal.addEventListener('abort', () => this.#mirrorController?.abort());
   }
 
   get isLimited(): boolean {
@@ -58,43 +67,43 @@ export class ClaimLimiter {
     return this.#limits.running !== undefined;
   }
 
-  async refreshLimits(): Promise<void> {
-    const { kv, layout } = this.#host.queue;
-    // Reset it before the await, so that a change during the read is not missed.
-    this.areLimitsStale = false;
-    try {
-      const entry = await kv.get(layout.limitsKey);
-      [this.#limits, this.#limitsRevision] = [parseLimits(entry), entry?.modRevision ?? 0];
-    } catch (error) {
-      this.areLimitsStale = true;
-      throw error;
-    }
-    [this.#isAtRunningLimit, this.#rateLimitedUntilMs] = [false, 0];
-    this.#setRunningTasksWatch(this.#limits.running !== undefined && !this.#host.signal.aborted);
+  /** Takes the limits as they were at `revision`, unless later ones are known. Throws INVALID_VALUE. */
+  setLimits(entry: Entry | undefined, revision: number): void {
+    if (revision < this.#limitsSeenAtRevision) return;
+    this.#limitsSeenAtRevision = revision;
+    if ((entry?.modRevision ?? 0) === this.#limitsRevision) return;
+    [this.#limits, this.#limitsRevision] = [parseLimits(entry), entry?.modRevision ?? 0];
+    this.#restartMirror();
   }
 
   /** Returns a permit, or how long to wait for one; `undefined` waits for `onCapacityAvailable` or for new limits. */
   async requestPermit(): Promise<ClaimPermit | number | undefined> {
-    const { kv, layout, clusterClock } = this.#host.queue;
-    const { running, starts: startsMax = Infinity, perMs = 0 } = this.#limits;
-    if (isPaused(this.#limits) || this.#isAtRunningLimit) return undefined;
-    if (this.#rateLimitedUntilMs > kv.clock.nowMs()) return this.#rateLimitedUntilMs - kv.clock.nowMs();
-    const [gate] = await Promise.all([kv.get(layout.claimGateKey), clusterClock.sync()]);
+    const { clusterClock } = this.#host.queue;
+    await clusterClock.sync();
+    if (this.#mirror === undefined || this.#usedGateChangeCount === this.#gateChangeCount) return undefined;
+    const { running = Infinity, starts: startsMax = Infinity, perMs = 0 } = this.#limits;
+    const { gate, claimKeys, overdueKeys } = this.#mirror;
+    const freeSlotCount = running - claimKeys.size - overdueKeys.size;
+    if (freeSlotCount <= 0) return undefined;
     const nowMs = clusterClock.wallMs();
     const recentTaskStarts = perMs === 0 ? [] : trimStarts(parseRecentTaskStarts(gate), perMs, nowMs);
     if ((recentTaskStarts.at(-1)?.[0] ?? 0) > nowMs + clockErrorMsMax)
-      return this.#repairFutureStarts(gate).then(() => 0);
+      return this.#repairFutureStarts(gate).then(() => repairWaitMs);
     const startsLeft = startsMax - countStarts(recentTaskStarts);
-    if (startsLeft <= 0) {
-      const waitMs = Math.min((recentTaskStarts[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
-      this.#rateLimitedUntilMs = kv.clock.nowMs() + waitMs;
-      return waitMs;
-    }
-    const taskCount = Math.min(
-      startsLeft,
-      running === undefined ? Infinity : await this.#countFreeRunningSlots(running),
-    );
-    return taskCount > 0 ? { taskCount, claimGateKeyRevision: gate?.modRevision ?? 0, recentTaskStarts } : undefined;
+    if (startsLeft <= 0) return Math.min((recentTaskStarts[0]?.[0] ?? nowMs) + perMs - nowMs, recheckMsMax);
+    return {
+      taskCount: Math.min(startsLeft, freeSlotCount),
+      limitsRevision: this.#limitsRevision,
+      claimGateKeyRevision: gate?.modRevision ?? 0,
+      gateVersion: gate?.version ?? 0,
+      gateChangeCount: this.#gateChangeCount,
+      recentTaskStarts,
+    };
+  }
+
+  /** Whether its claim has succeeded or failed, the gate or the limits have changed. The next permit waits to see that. */
+  onPermitUsed({ gateChangeCount }: ClaimPermit): void {
+    this.#usedGateChangeCount = gateChangeCount;
   }
 
   /** What the transaction that claims `count` tasks must add. Every claim compares the limits that it has followed. */
@@ -103,7 +112,9 @@ export class ClaimLimiter {
     count: number,
   ): TaskTransition & { readonly countedAtMs?: number | undefined } {
     const { layout, clusterClock } = this.#host.queue;
-    const limits = { key: layout.limitsKey, modRevision: this.#limitsRevision };
+    // The limits can have changed since the worker decided to claim. Revision 0 then makes a claim without a permit fail.
+    const modRevision = permit?.limitsRevision ?? (this.isLimited ? 0 : this.#limitsRevision);
+    const limits = { key: layout.limitsKey, modRevision };
     if (permit === undefined) return { compare: [limits], success: [] };
     const { perMs } = this.#limits;
     const starts = perMs === undefined ? [] : addStarts(permit.recentTaskStarts, count, perMs, clusterClock.wallMs());
@@ -135,9 +146,7 @@ export class ClaimLimiter {
       const gate = await kv.get(layout.claimGateKey);
       // Once the claim has left the window, its entry may be gone, and the refund would take another claim's.
       if (gate === undefined || countedAtMs <= clusterClock.wallMs() - (this.#limits.perMs ?? 0)) return;
-      if (!(await this.#replaceStarts(gate, removeStart(parseRecentTaskStarts(gate), countedAtMs)))) continue;
-      this.#rateLimitedUntilMs = 0;
-      return this.#host.onCapacityAvailable();
+      if (await this.#replaceStarts(gate, removeStart(parseRecentTaskStarts(gate), countedAtMs))) return;
     }
   }
 
@@ -154,36 +163,38 @@ export class ClaimLimiter {
     return (await this.#host.queue.kv.txn({ compare: [{ key, modRevision }], success })).succeeded;
   }
 
-  async #countFreeRunningSlots(runningMax: number): Promise<number> {
-    const { kv, layout } = this.#host.queue;
-    // Set before the count, so that a task that leaves meanwhile resets it.
-    this.#isAtRunningLimit = true;
-    let freeCount = 1;
-    try {
-      // A handler moves from run/ to overdue/, so in this order it may be counted twice but is never missed.
-      const claimedCount = await kv.count({ prefix: layout.running });
-      const overdueCount = claimedCount < runningMax ? await kv.count({ prefix: layout.overduePrefix }) : 0;
-      return (freeCount = runningMax - claimedCount - overdueCount);
-    } finally {
-      if (freeCount > 0) this.#isAtRunningLimit = false;
-    }
+  /** A new watch starts after the limits were written, so it includes the claims that were made without them. */
+  #restartMirror(): void {
+    const { queue, signal, fail } = this.#host;
+    const { kv, layout } = queue;
+    this.#mirrorController?.abort();
+    this.#mirror = undefined;
+    if (!this.isLimited || isPaused(this.#limits) || signal.aborted) return;
+    const counted = this.isRunningLimited ? [{ prefix: layout.running }, { prefix: layout.overduePrefix }] : [];
+    const wanted = {
+      ranges: [singleKeyRange(layout.claimGateKey), ...counted],
+      keysOnly: this.#limits.perMs === undefined,
+      onChanges: (changes: readonly KeyChange[], isSnapshot: boolean) => this.#applyChanges(changes, isSnapshot),
+    };
+    this.#mirrorController = new AbortController();
+    mirrorKeys(kv, wanted, this.#mirrorController.signal).catch(fail);
   }
 
-  #setRunningTasksWatch(isWanted: boolean): void {
-    if (!isWanted) {
-      this.#runningTasksWatch?.abort();
-      this.#runningTasksWatch = undefined;
+  #applyChanges(changes: readonly KeyChange[], isSnapshot: boolean): void {
+    const { layout } = this.#host.queue;
+    if (isSnapshot || this.#mirror === undefined) {
+      this.#mirror = { gate: undefined, claimKeys: new Set(), overdueKeys: new Set() };
+      this.#gateChangeCount++;
     }
-    if (!isWanted || this.#runningTasksWatch !== undefined) return;
-    const { queue, onCapacityAvailable, fail } = this.#host;
-    const onEvent = (): void => {
-      this.#isAtRunningLimit = false;
-      onCapacityAvailable();
-    };
-    const prefixes = [queue.layout.running, queue.layout.overduePrefix];
-    const wanted = { prefixes, filter: 'deletes', onStart: onEvent, onEvent } as const;
-    this.#runningTasksWatch = new AbortController();
-    watchKeys(queue.kv, wanted, this.#runningTasksWatch.signal).catch(fail);
+    for (const { keyText, entry } of changes) {
+      const keys = keyText.startsWith(layout.running) ? this.#mirror.claimKeys : this.#mirror.overdueKeys;
+      if (keyText === layout.claimGateKey) {
+        this.#mirror.gate = entry;
+        this.#gateChangeCount++;
+      } else if (entry === undefined) keys.delete(keyText);
+      else keys.add(keyText);
+    }
+    this.#host.onCapacityAvailable();
   }
 }
 

@@ -30,6 +30,7 @@ import {
   buildMoveToDelayed,
   buildMoveToEnd,
   buildMoveToReady,
+  buildReturnToReady,
   type OrderingKeyRelease,
   type TaskTransition,
 } from './moves.js';
@@ -317,7 +318,7 @@ export class Claim {
       { header, payload: this.#payload },
       dueMs,
     );
-    const hint = wait.kind === 'children' ? buildHolderHint(layout, this.queueEntry) : [];
+    const hint = buildHolderHint(layout, this.queueEntry);
     // Before the decision, the only call that can be open is the one that is being suspended.
     const leave = isUndoing ? this.#buildLeaveSteps() : [{ delete: layout.running + this.queueEntry.id }];
     const move = { compare, success: [...leave, ...delayed, ...hint, ...success] };
@@ -426,7 +427,7 @@ export class Claim {
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#commitLeave([buildMoveToReady(this.#queue.layout, this.#nextQueueEntry(false))], false);
+    await this.#commitLeave(buildReturnToReady(this.#queue.layout, this.#nextQueueEntry(false)), false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
@@ -447,8 +448,7 @@ export class Claim {
             { header: { ...header, relativeDelay }, payload },
             relativeDelay.untilMs,
           );
-    const hint = (queueEntry.stuckAt ?? queueEntry.declinedBy) === undefined ? [] : buildHolderHint(layout, queueEntry);
-    await this.#commitLeave([...steps, ...hint], !this.isCancelled && this.record.decision === undefined);
+    await this.#commitLeave(steps, !this.isCancelled && this.record.decision === undefined);
   }
 
   #stuckJournalIndex(isStuck: boolean): number | undefined {
@@ -507,7 +507,7 @@ export class Claim {
   }
 
   async #commitLeave(steps: readonly Step[], failsIfCancelled: boolean): Promise<void> {
-    const success = [...this.#buildLeaveSteps(), ...steps];
+    const success = [...this.#buildLeaveSteps(), ...steps, ...buildHolderHint(this.#queue.layout, this.queueEntry)];
     await this.#commit({ compare: [], success, failsIfCancelled });
   }
 
@@ -519,10 +519,8 @@ export class Claim {
     const { kv, layout, clusterClock, keepMs } = this.#queue;
     const { queueEntry } = this;
     const hasHistory = this.#inputEnvelope?.history !== undefined;
-    const mayHaveHint = queueEntry.key !== undefined && queueEntry.isResumed === true;
     const steps = [
       ...this.#buildLeaveSteps(),
-      ...(mayHaveHint ? [{ delete: `${layout.keyHolderPrefix}${queueEntry.key}` }] : []),
       ...(outcome === 'cancelled' ? [{ delete: layout.cancelPrefix + queueEntry.id }] : []),
       ...buildMoveToEnd(layout, queueEntry, { header: { ...header, keepMs }, payload }, outcome, clusterClock.wallMs()),
       ...(hasHistory ? [{ delete: { prefix: layout.historiesPrefix(queueEntry.id) } }] : []),

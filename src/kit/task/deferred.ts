@@ -2,7 +2,7 @@
 // again each time that they return to its partitions, so a newer worker claims them while they are delayed.
 
 import { needsOtherCodeVersion } from './older-workers.js';
-import type { ClaimableTask } from './ready-partitions.js';
+import type { ClaimableTask } from './ready-partition.js';
 import type { QueueWorkers } from './queue-workers.js';
 import { parseTaskRecord, parseQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';

@@ -1,6 +1,6 @@
 // Finds the task that holds an ordering key. A claim does not record that, because it would cost every task a write.
-// Instead, a task that may hold its key for long leaves the hint kh/<key>. Workers of 0.3.0 neither write nor delete
-// hints, so a hint is verified, and without one the beginning of each index is searched.
+// Instead, a task leaves the hint kh/<key> when it is handed the key, or leaves run/ with it. Earlier releases write
+// fewer hints and may leave them, so a hint is verified, and without one the beginning of each index is searched.
 
 import type { Kvorum, Step } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
@@ -11,8 +11,8 @@ import type { TaskQueueEntry } from './records.js';
 
 const scannedKeysMax = 2_000;
 
-export function buildHolderHint(layout: TaskKeys, { id, key }: TaskQueueEntry): Step[] {
-  return key === undefined ? [] : [{ put: layout.keyHolderPrefix + key, value: id }];
+export function buildHolderHint(layout: TaskKeys, { id, key, holdsKey }: TaskQueueEntry): Step[] {
+  return key === undefined || holdsKey !== true ? [] : [{ put: layout.keyHolderPrefix + key, value: id }];
 }
 
 /** It reads each index once, so use it for one report only. */
@@ -53,7 +53,7 @@ export class KeyHolders {
   }
 }
 
-/** Deletes the hints of keys that no task holds. Workers of 0.3.0 leave them. */
+/** Deletes the hints of keys that no task holds. Earlier releases leave them. */
 export async function sweepHolderHints(kv: Kvorum, layout: TaskKeys, signal: AbortSignal): Promise<void> {
   for await (const page of readPages(kv, { prefix: layout.keyHolderPrefix, keysOnly: true, limit: 64, signal })) {
     const counterOf = (hint: string): string => layout.orderingKeyPrefix + hint.slice(layout.keyHolderPrefix.length);

@@ -7,13 +7,14 @@
 //   run/<id>             claimed
 //   dead/<id>            dead letter
 //   x/<time><id>         ended; deleted with the record after `keepMs`
+//   loc/<id>             a hint: written when a task becomes ready or waiting without a write of its record
 //   j/<id>\0<n>          the journal of a saga
 //   h/<id>\0<tag>/<n>    its history: the steps as they were when it became a dead letter
 //   m/<id>\0<time>/…     its mailbox (`mailbox.ts`)
 //   cancel/<id>          a cancellation request
 //   abandoned/<id>       the children of a discarded task, until they are cancelled
 //   k/<key>              the number of tasks that hold or wait for an ordering key
-//   kh/<key>             a hint: the task that holds an ordering key, if it may hold it for long
+//   kh/<key>             a hint: the task that holds an ordering key, unless it is in its first run
 //   cron/<name>          a schedule: its definition, next time and input
 //   ct/<time><name>      the timer of a schedule
 //   limits               the limits of the queue, and whether it is paused
@@ -21,6 +22,7 @@
 //   w/<worker>           a live worker, under its lease
 //   overdue/<id>\0<n>    a handler that outlasts its attempt, under its worker's lease
 //   fence                written by a forced discard, so that the workers check their claims
+//   rescan               written when keys have been restored, so that the workers read the queue again
 //
 // A task is under exactly one of the six keys from q/ to x/. It moves by a transaction that compares the key
 // that it leaves.
@@ -41,6 +43,7 @@ export const taskStates: readonly TaskState[] = [
 ];
 
 export const queuePartitionCount = 16;
+export const allPartitionIndexes: readonly number[] = Array.from({ length: queuePartitionCount }, (_, index) => index);
 export const revisionStampDigits = 20;
 const timeDigits = 12;
 export const timeMsMax = 16 ** timeDigits - 1;
@@ -73,6 +76,11 @@ export function parseTimedKey(directory: string, key: string): { timeMs: number;
   };
 }
 
+/** An unsigned 32-bit hash that all tasks with one ordering key share. */
+export function hashTask({ id, key }: { readonly id: string; readonly key?: string | undefined }): number {
+  return new Hash64().addText(key ?? id).lowWord() >>> 0;
+}
+
 /** The fields are directories: an id, key or worker id completes them. */
 export class TaskKeys {
   readonly prefix: string;
@@ -83,6 +91,7 @@ export class TaskKeys {
   readonly running: string;
   readonly dead: string;
   readonly ended: string;
+  readonly locatorPrefix: string;
   readonly allJournalsPrefix: string;
   readonly allHistoriesPrefix: string;
   readonly mailboxesPrefix: string;
@@ -94,8 +103,9 @@ export class TaskKeys {
   readonly scheduleTimersPrefix: string;
   readonly workers: string;
   readonly overduePrefix: string;
-  /** These three are single keys. */
+  /** These four are single keys. */
   readonly fenceKey: string;
+  readonly rescanKey: string;
   readonly limitsKey: string;
   readonly claimGateKey: string;
 
@@ -108,6 +118,7 @@ export class TaskKeys {
     this.running = `${prefix}run/`;
     this.dead = `${prefix}dead/`;
     this.ended = `${prefix}x/`;
+    this.locatorPrefix = `${prefix}loc/`;
     this.allJournalsPrefix = `${prefix}j/`;
     this.allHistoriesPrefix = `${prefix}h/`;
     this.mailboxesPrefix = `${prefix}m/`;
@@ -120,6 +131,7 @@ export class TaskKeys {
     this.workers = `${prefix}w/`;
     this.overduePrefix = `${prefix}overdue/`;
     this.fenceKey = `${prefix}fence`;
+    this.rescanKey = `${prefix}rescan`;
     this.limitsKey = `${prefix}limits`;
     this.claimGateKey = `${prefix}gate`;
   }
@@ -132,8 +144,8 @@ export class TaskKeys {
    * The ready queue is split into partitions. All tasks with one ordering key share a partition, which
    * keeps them in order.
    */
-  partitionPrefixFor({ id, key }: { readonly id: string; readonly key?: string | undefined }): string {
-    return this.partitionPrefix(new Hash64().addText(key ?? id).lowWord() & (queuePartitionCount - 1));
+  partitionPrefixFor(task: Parameters<typeof hashTask>[0]): string {
+    return this.partitionPrefix(hashTask(task) % queuePartitionCount);
   }
 
   orderingKeyWaitersPrefix(key: string): string {

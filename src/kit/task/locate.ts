@@ -3,6 +3,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, RangeOptions } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
+import { extractStamp, stampRevision } from '../common/stamps.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
 import { prefixRangeEnd, firstStampOfRevision, timedKey, type TaskKeys } from './layout.js';
@@ -14,6 +15,9 @@ import {
   type TaskQueueEntry,
 } from './records.js';
 import type { TaskStatus } from './types.js';
+
+/** A task is found by a scan if the tasks before it stem from more restores than this. */
+const restoresMax = 8;
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
 
@@ -103,9 +107,10 @@ async function searchTask(
     const held = await kv.get(name, { revision });
     if (held !== undefined) return { ...found, location: await findLocation(kv, layout, state, held) };
   }
-  for (const [state, start, end] of spansToSearch(layout, id, key, entry.modRevision)) {
-    for await (const held of scan({ state, start, end }, revision)) {
-      if (parseQueueEntry(held).id === id) return { ...found, location: await findLocation(kv, layout, state, held) };
+  for await (const span of spansToSearch(kv, layout, { id, key }, found)) {
+    for await (const held of scan(span, revision)) {
+      if (parseQueueEntry(held).id === id)
+        return { ...found, location: await findLocation(kv, layout, span.state, held) };
     }
   }
   if (!isScanComplete) return undefined;
@@ -115,24 +120,56 @@ async function searchTask(
 
 /**
  * The key ranges in which to search for a ready or waiting task, most likely first. Such a task's key does
- * not contain its id, but the revision that wrote the key. If the task has not changed state since its record
- * was written, that is the record's `revision`, unless a restore has renumbered the record.
+ * not contain its id, but the revision that wrote the key, which also wrote the task's record or its locator.
  */
-function spansToSearch(
+async function* spansToSearch(
+  kv: TaskReader,
   layout: TaskKeys,
-  id: string,
-  key: string | undefined,
+  task: Pick<TaskQueueEntry, 'id' | 'key'>,
+  { recordRevision, revision }: Pick<LocatedTask, 'recordRevision' | 'revision'>,
+): AsyncGenerator<Span> {
+  const partition = layout.partitionPrefixFor(task);
+  const waiters = task.key === undefined ? undefined : layout.orderingKeyWaitersPrefix(task.key);
+  const written = spanOfRevision('ready', partition, recordRevision);
+  yield written;
+  const locator = await kv.get(layout.locatorPrefix + task.id, { revision });
+  const movedRevision = Math.max(recordRevision, locator?.modRevision ?? 0);
+  if (movedRevision > recordRevision) {
+    if (waiters !== undefined) yield spanOfRevision('waiting', waiters, movedRevision);
+    yield spanOfRevision('ready', partition, movedRevision);
+  }
+  yield* spansAfterRestore(kv, 'ready', partition, movedRevision, revision);
+  if (waiters !== undefined) yield* spansAfterRestore(kv, 'waiting', waiters, movedRevision, revision);
+  // An earlier release has moved the task, or its keys were copied one by one.
+  if (waiters !== undefined) yield { state: 'waiting', start: waiters, end: prefixRangeEnd(waiters) };
+  yield { state: 'ready', start: written.end, end: prefixRangeEnd(partition) };
+  yield { state: 'ready', start: partition, end: written.start };
+}
+
+/**
+ * A restore adds one offset to every `modRevision`, and keeps the stamps. Any key shows that offset. If the task was
+ * written after that restore, the offset leads to a later key instead, which shows the next offset.
+ */
+async function* spansAfterRestore(
+  kv: TaskReader,
+  state: Span['state'],
+  prefix: string,
+  movedRevision: number,
   revision: number,
-): [TaskLocation['state'], string, string][] {
-  const partition = layout.partitionPrefixFor({ id, key });
-  const [written, later] = [partition + firstStampOfRevision(revision), partition + firstStampOfRevision(revision + 1)];
-  const waiters = key === undefined ? [] : [layout.orderingKeyWaitersPrefix(key)];
-  return [
-    ['ready', written, later],
-    ...waiters.map((start): [TaskLocation['state'], string, string] => ['waiting', start, prefixRangeEnd(start)]),
-    ['ready', later, prefixRangeEnd(partition)],
-    ['ready', partition, written],
-  ];
+): AsyncGenerator<Span> {
+  for (let [start, count] = [prefix, 0]; count < restoresMax; count++) {
+    const [first] = await kv.range({ start, end: prefixRangeEnd(prefix), limit: 1, keysOnly: true, revision }).all();
+    if (first === undefined || first.modRevision > movedRevision) return;
+    const offset = first.modRevision - stampRevision(extractStamp(first.keyText));
+    if (!(offset > 0)) return;
+    const span = spanOfRevision(state, prefix, movedRevision - offset);
+    yield span;
+    start = span.end;
+  }
+}
+
+function spanOfRevision(state: Span['state'], prefix: string, revision: number): Span {
+  return { state, start: prefix + firstStampOfRevision(revision), end: prefix + firstStampOfRevision(revision + 1) };
 }
 
 export async function findLocation(

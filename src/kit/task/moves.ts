@@ -3,7 +3,9 @@
 // imports.
 
 import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../client/index.js';
+import { buildHolderHint } from './key-holders.js';
 import { prefixRangeEnd, revisionStampDigits, timedKey, type TaskKeys } from './layout.js';
+import { buildLocatedAppend } from './locators.js';
 import {
   encodeStoredRecord,
   encodeQueueEntry,
@@ -24,11 +26,17 @@ export interface TaskTransition {
   readonly success: readonly Step[];
 }
 
+/** For a commit that also writes the task's record. */
 export function buildMoveToReady(layout: TaskKeys, queueEntry: TaskQueueEntry): PutStampedStep {
   return {
     putStamped: layout.partitionPrefixFor(queueEntry),
     value: encodeQueueEntry({ ...queueEntry, worker: undefined }),
   };
+}
+
+/** For a commit that does not write the task's record. */
+export function buildReturnToReady(layout: TaskKeys, queueEntry: TaskQueueEntry): [PutStampedStep, PutStep] {
+  return buildLocatedAppend(layout, layout.partitionPrefixFor(queueEntry), queueEntry);
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
@@ -78,7 +86,12 @@ export interface OrderingKeyRelease extends TaskTransition {
 export function releaseIfNoWaiters(layout: TaskKeys, { key, holdsKey }: TaskQueueEntry): OrderingKeyRelease {
   if (key === undefined || holdsKey !== true) return { compare: [], success: [], expectedState: '' };
   const counter = layout.orderingKeyPrefix + key;
-  return { compare: [{ key: counter, value: '1' }], success: [{ delete: counter }], expectedState: '' };
+  return { compare: [{ key: counter, value: '1' }], success: buildKeyDeletes(layout, key), expectedState: '' };
+}
+
+/** Deleting a hint that does not exist writes nothing. */
+function buildKeyDeletes(layout: TaskKeys, key: string): Step[] {
+  return [{ delete: layout.orderingKeyPrefix + key }, { delete: layout.keyHolderPrefix + key }];
 }
 
 /**
@@ -106,14 +119,19 @@ export async function planOrderingKeyRelease(
     const modRevision = results[0]?.entry?.modRevision ?? 0;
     return {
       compare: [{ key: counter, modRevision }],
-      success: [{ delete: counter }],
+      success: buildKeyDeletes(layout, key),
       expectedState: `${modRevision}`,
     };
   }
   const next = { ...parseQueueEntry(waiter), holdsKey: true, waitedAt: waiter.keyText.slice(-revisionStampDigits) };
   return {
     compare: [{ key: waiter.keyText, exists: true }],
-    success: [{ delete: waiter.keyText }, { increment: counter, by: -1 }, buildMoveToReady(layout, next)],
+    success: [
+      { delete: waiter.keyText },
+      { increment: counter, by: -1 },
+      ...buildReturnToReady(layout, next),
+      ...buildHolderHint(layout, next),
+    ],
     expectedState: waiter.keyText,
   };
 }

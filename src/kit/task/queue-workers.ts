@@ -1,9 +1,11 @@
-// The live workers of a queue, as one of them sees them. Their registrations decide which partitions this worker
-// prefers, which worker runs the timers, and whether a task that one worker cannot run is left to another.
+// The live workers of a queue, as one of them sees them. Their registrations decide which worker claims a task first,
+// which one runs the timers, and whether a task that one worker cannot run is left to another.
 
-import type { Kvorum } from '../../client/index.js';
+import type { Entry, Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
+import type { WorkerRank } from './claim-order.js';
 import type { TaskKeys } from './layout.js';
+import type { KeyChange } from './notifications.js';
 import { isLegacyWorker } from './older-workers.js';
 import type { TaskQueueEntry } from './records.js';
 
@@ -26,10 +28,14 @@ export interface QueueWorker {
 const decliningWorkersMax = 64;
 
 export async function readWorkers(kv: Pick<Kvorum, 'range'>, layout: TaskKeys): Promise<QueueWorker[]> {
-  return (await kv.range({ prefix: layout.workers }).all()).map(({ keyText, value }) => ({
+  return (await kv.range({ prefix: layout.workers }).all()).map((entry) => parseWorker(layout, entry));
+}
+
+function parseWorker(layout: TaskKeys, { keyText, value }: Entry): QueueWorker {
+  return {
     id: keyText.slice(layout.workers.length),
     registration: tryParseRecord(value, { format: 'number', code: 'number', keepMs: 'number' }),
-  }));
+  };
 }
 
 export function longestKeepMs(workers: readonly QueueWorker[]): number | undefined {
@@ -41,6 +47,9 @@ export class QueueWorkers {
   readonly ownId: string;
   readonly #ownCodeVersion: number;
   #lowestCodeVersion = 1;
+  #rank: WorkerRank = { index: 0, count: 1 };
+  readonly #workersByKey = new Map<string, QueueWorker>();
+  /** In the order of their ids, which begin with the time. */
   #all: readonly QueueWorker[] = [];
   /** Those that claim tasks. */
   #claimingWorkers: readonly QueueWorker[] = [];
@@ -50,17 +59,38 @@ export class QueueWorkers {
     this.#ownCodeVersion = ownCodeVersion;
   }
 
-  update(workers: readonly QueueWorker[]): void {
+  applyChanges(layout: TaskKeys, changes: readonly KeyChange[], isSnapshot: boolean): void {
+    if (isSnapshot) this.#workersByKey.clear();
+    for (const { keyText, entry } of changes) {
+      if (entry === undefined) this.#workersByKey.delete(keyText);
+      else this.#workersByKey.set(keyText, parseWorker(layout, entry));
+    }
+    const workers = [...this.#workersByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     this.#all = workers;
     this.#claimingWorkers = workers.filter(({ registration }) => registration?.isClosing !== true);
     const codes = this.#claimingWorkers.map(({ registration }) => registration?.code ?? 1);
     this.#lowestCodeVersion = codes.reduce((a, b) => Math.min(a, b), this.#ownCodeVersion);
+    this.#rank = this.#rankAmong(this.#claimingWorkers);
   }
 
-  /** This worker's position among those that claim tasks, and their number. */
-  get rank(): readonly [rank: number, workers: number] {
-    const rank = this.#claimingWorkers.findIndex(({ id }) => id === this.ownId);
-    return rank < 0 ? [0, 1] : [rank, this.#claimingWorkers.length];
+  get isRegistered(): boolean {
+    return this.#all.some(({ id }) => id === this.ownId);
+  }
+
+  /** This worker's rank among those that claim tasks. */
+  get rank(): WorkerRank {
+    return this.#rank;
+  }
+
+  /** This worker's rank among those that may be able to run a task. */
+  rankFor({ code = 1, declinedBy }: TaskQueueEntry): WorkerRank {
+    if (code <= this.#lowestCodeVersion && declinedBy === undefined) return this.#rank;
+    const eligible = this.#eligibleWorkers(code, declinedBy ?? []);
+    return this.#rankAmong(eligible.length > 0 ? eligible : this.#eligibleWorkers(code, []));
+  }
+
+  get isNewest(): boolean {
+    return this.#all.at(-1)?.id === this.ownId;
   }
 
   /**
@@ -73,10 +103,6 @@ export class QueueWorkers {
 
   get hasLegacyWorker(): boolean {
     return this.#all.some(isLegacyWorker);
-  }
-
-  get lowestCodeVersion(): number {
-    return this.#lowestCodeVersion;
   }
 
   get keepMs(): number | undefined {
@@ -102,7 +128,16 @@ export class QueueWorkers {
   }
 
   #hasEligibleWorker(code: number, declinedBy: readonly string[]): boolean {
-    return this.#claimingWorkers.some(
+    return this.#eligibleWorkers(code, declinedBy).length > 0;
+  }
+
+  #rankAmong(workers: readonly QueueWorker[]): WorkerRank {
+    const index = workers.findIndex(({ id }) => id === this.ownId);
+    return index < 0 ? { index: 0, count: 1 } : { index, count: workers.length };
+  }
+
+  #eligibleWorkers(code: number, declinedBy: readonly string[]): QueueWorker[] {
+    return this.#claimingWorkers.filter(
       ({ id, registration }) => (registration?.code ?? 1) >= code && !declinedBy.includes(id),
     );
   }

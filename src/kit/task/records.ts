@@ -37,6 +37,8 @@ export interface TaskQueueEntry {
   readonly declinedBy?: readonly string[] | undefined;
   /** A hint that it was suspended in `ctx.children`. The record decides. */
   readonly awaitsChildren?: boolean | undefined;
+  /** Its next claim must delete its locator (`locators.ts`). */
+  readonly hasLocator?: boolean | undefined;
 }
 
 /** An error as a task stores it. */

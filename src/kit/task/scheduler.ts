@@ -3,7 +3,7 @@
 
 import type { Entry, Step } from '../../client/index.js';
 import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from './layout.js';
-import { tasksPerTransactionMax } from './moves.js';
+import { buildReturnToReady, tasksPerTransactionMax } from './moves.js';
 import { postponeWaitingParents } from './parent-check.js';
 import { parseQueueEntry } from './records.js';
 import type { QueueContext } from './settings.js';
@@ -67,21 +67,27 @@ export class Scheduler {
 /** Moves delayed tasks to the ready queue, except parents that still wait for children. */
 export async function moveToReady(queue: QueueContext, due: readonly Entry[]): Promise<void> {
   const { kv, layout } = queue;
+  const movedIds = new Set<string>();
   const buildMoveStep = (entry: Entry): Step => {
-    const { keyText: key, modRevision, value } = entry;
-    const success = [{ delete: key }, { putStamped: findPartitionPrefix(layout, entry), value }];
+    const { keyText: key, modRevision } = entry;
+    const success = [{ delete: key }, ...buildReadySteps(layout, entry, movedIds)];
     return { transaction: { compare: [{ key, modRevision }], success } };
   };
   const woken = await postponeWaitingParents(queue, due);
   if (woken.length > 0) await kv.txn({ success: woken.map(buildMoveStep) });
 }
 
-function findPartitionPrefix(layout: TaskKeys, entry: Entry): string {
+function buildReadySteps(layout: TaskKeys, entry: Entry, movedIds: Set<string>): Step[] {
   try {
-    return layout.partitionPrefixFor(parseQueueEntry(entry));
+    const queueEntry = parseQueueEntry(entry);
+    const [ready, locator] = buildReturnToReady(layout, queueEntry);
+    // An import can leave two entries with one id, and a transaction cannot write a key twice.
+    if (movedIds.has(queueEntry.id)) return [ready];
+    movedIds.add(queueEntry.id);
+    return [ready, locator];
   } catch {
     // An entry that cannot be parsed must not block those after it, so it goes to the first partition
     // of the ready queue. Workers report it when they read that partition.
-    return layout.partitionPrefix(0);
+    return [{ putStamped: layout.partitionPrefix(0), value: entry.value }];
   }
 }

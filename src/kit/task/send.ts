@@ -14,7 +14,7 @@ import { newId } from '../common/ids.js';
 import { schemalessSerializer } from '../common/values.js';
 import { timedKey, type TaskKeys } from './layout.js';
 import { Mailbox, parseCounter, type MessageNote } from './mailbox.js';
-import { buildMoveToReady } from './moves.js';
+import { buildReturnToReady } from './moves.js';
 import { parseTaskRecord, parseQueueEntry, type TaskRecord } from './records.js';
 import type { SendOptions } from './types.js';
 
@@ -121,9 +121,10 @@ export function sendInScope(
     if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
     tx.put(mailbox.sentCountKey, `${parseCounter(sentCountEntry) + 1}`);
     if (suspendedEntry === undefined) return true;
-    const ready = buildMoveToReady(layout, parseQueueEntry(suspendedEntry));
+    const [ready, locator] = buildReturnToReady(layout, parseQueueEntry(suspendedEntry));
     tx.delete(suspendedEntry.keyText);
     tx.putStamped(ready.putStamped, ready.value);
+    tx.put(locator.put, locator.value);
     return true;
   };
   const written = lastSendInScope.get(tx)?.then(write) ?? write();
@@ -143,7 +144,7 @@ async function readLeaderMs(kv: Pick<Kvorum, 'clock' | 'access'>): Promise<numbe
 /** A timer or another message may have made the task ready meanwhile. */
 function buildWakeStep(layout: TaskKeys, suspended: Entry): Step {
   const { keyText: key, modRevision } = suspended;
-  const success = [{ delete: key }, buildMoveToReady(layout, parseQueueEntry(suspended))];
+  const success = [{ delete: key }, ...buildReturnToReady(layout, parseQueueEntry(suspended))];
   return { transaction: { compare: [{ key, modRevision }], success } };
 }
 

@@ -6,6 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Lease, WatchEvent } from '../../client/index.js';
 import { deferRevokeUntil } from '../../client/internal.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
+import { singleKeyRange } from '../common/changes.js';
 import { isTransient } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { Wakeup } from '../common/wakeup.js';
@@ -19,11 +20,14 @@ import type { ExecutionHost } from './execution.js';
 import { ClaimLimiter } from './claim-limiter.js';
 import { sweepHistories } from './history.js';
 import { sweepHolderHints } from './key-holders.js';
+import { sweepLocators } from './locators.js';
 import { sweepMailboxes } from './mailbox.js';
-import { QueueWorkers, readWorkers, type WorkerRegistration } from './queue-workers.js';
-import { watchKeys } from './notifications.js';
+import { QueueWorkers, type WorkerRegistration } from './queue-workers.js';
+import { mirrorKeys, watchKeys, type KeyChange } from './notifications.js';
 import { OverdueMarkers } from './overdue.js';
-import { releaseUnknownClaims, requeueOrphans } from './recovery.js';
+import { ReadyQueue } from './ready-queue.js';
+import { releaseRestoredClaims, releaseUnknownClaims, requeueOrphans } from './recovery.js';
+import { RestoreDetector } from './restore-detector.js';
 import { moveToReady, Scheduler } from './scheduler.js';
 import { fireSchedules, rewindSchedules } from './schedules.js';
 import type { ExecutionSlots } from './slots.js';
@@ -33,6 +37,8 @@ import { Sweeper } from './sweeper.js';
 /** How long a closing worker tries to give its tasks back. The rest is requeued when its lease ends. */
 const requeueTimeoutMs = 3_000;
 const revokeTimeoutMs = 1_000;
+/** The newest worker looks for orphans this long after the first one, which may be frozen. */
+const secondRecoveryDelayMs = 1_000;
 const clockSyncIntervalMs = 10_000;
 const housekeepingIntervalMs = 3_600_000;
 
@@ -41,7 +47,8 @@ type LoopIteration = () => Promise<number | undefined> | undefined;
 
 const loopNames = [
   'claim',
-  'workers',
+  'recovery',
+  'restores',
   'delayed',
   'schedules',
   'sweep',
@@ -60,6 +67,8 @@ export class WorkerSession {
   readonly #slots: ExecutionSlots;
   readonly #lease: Lease;
   readonly #workers: QueueWorkers;
+  readonly #readyQueue: ReadyQueue;
+  readonly #restoreDetector: RestoreDetector;
   readonly #claimer: Claimer;
   readonly #limiter: ClaimLimiter;
   readonly #overdueMarkers: OverdueMarkers;
@@ -78,7 +87,11 @@ export class WorkerSession {
   readonly #recoverAtMs: number;
   /** The claiming loop, the only one that the end of the session waits for. */
   #claimLoop: Promise<void> | undefined;
-  #needsRecovery = false;
+  /** The monotonic time since which run/ may hold orphans. */
+  #needsRecoverySinceMs: number | undefined;
+  /** Keys have been restored, so run/ may hold claims of this worker that it does not run. */
+  #needsClaimCheck = false;
+  #hasSeenWorkers = false;
   /** A task of this worker may have been discarded with force. */
   #needsFenceCheck = false;
   /** How many times the queue's watch has started. Before each start it may have missed a cancellation request. */
@@ -101,11 +114,14 @@ export class WorkerSession {
     const wakeups = loopNames.map((name) => [name, new Wakeup(queue.kv.clock)]);
     this.#wakeups = Object.fromEntries(wakeups) as Record<LoopName, Wakeup>;
     const fail = (error: unknown): void => this.end(error);
-    const onCapacityAvailable = (): void => this.#wakeups.claim.notify();
-    this.#limiter = new ClaimLimiter({
+    const wake = (): void => this.#wakeups.claim.notify();
+    const { signal } = this.#beginShutdownController;
+    this.#limiter = new ClaimLimiter({ queue, signal, onCapacityAvailable: wake, fail });
+    this.#readyQueue = new ReadyQueue({ queue, workers, signal, reportError, onChange: wake, fail });
+    this.#restoreDetector = new RestoreDetector({
       queue,
-      signal: this.#beginShutdownController.signal,
-      onCapacityAvailable,
+      signal,
+      onRestored: () => this.#wakeups.restores.notify(),
       fail,
     });
     const claimHost = {
@@ -119,14 +135,18 @@ export class WorkerSession {
       limiter: this.#limiter,
       workers,
       slots,
-      reportError,
+      readyQueue: this.#readyQueue,
       fail,
       onClaimed: (claimed, isAlone) => {
         const claim = new Claim(claimHost, claimed);
         const done = slots.start(claim, { isAlone, isStopped: this.#drainController.signal.aborted }, fail);
         const { countedAtMs } = claimed;
-        if (countedAtMs !== undefined)
-          void done.then(() => claim.wasOnlyChecked && this.#limiter.refundStart(countedAtMs));
+        if (!this.#limiter.isLimited) return;
+        void done.then(() => {
+          if (countedAtMs !== undefined && claim.wasOnlyChecked) this.#limiter.refundStart(countedAtMs);
+          this.#claimer.onTaskLeft();
+          wake();
+        });
       },
     });
   }
@@ -208,34 +228,31 @@ export class WorkerSession {
 
   #startWatches(): void {
     const { kv, layout } = this.#host.queue;
-    const watches = [
-      {
-        prefixes: [layout.ready, layout.delayed, layout.scheduleTimersPrefix, layout.cancelPrefix, layout.fenceKey],
-        filter: 'puts' as const,
-        onStart: () => this.#onQueueWatchStart(),
-        onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
-      },
-      {
-        prefixes: [layout.workers, layout.limitsKey],
-        onStart: () => this.#onWorkersChanged(true),
-        onEvent: ({ kind }: WatchEvent) => this.#onWorkersChanged(kind === 'delete'),
-      },
-    ];
-    for (const wanted of watches) {
-      watchKeys(kv, wanted, this.#beginShutdownController.signal).catch((error: unknown) => this.end(error));
-    }
+    const { signal } = this.#beginShutdownController;
+    const fail = (error: unknown): void => this.end(error);
+    const notifications = {
+      prefixes: [layout.delayed, layout.scheduleTimersPrefix, layout.cancelPrefix, layout.fenceKey, layout.rescanKey],
+      filter: 'puts' as const,
+      onStart: () => this.#onQueueWatchStart(),
+      onEvent: (event: WatchEvent) => this.#onQueueEvent(event),
+    };
+    watchKeys(kv, notifications, signal).catch(fail);
+    const ranges = [{ prefix: layout.workers }, singleKeyRange(layout.limitsKey)];
+    mirrorKeys(kv, { ranges, keysOnly: false, onChanges: this.#onWorkersOrLimits.bind(this) }, signal).catch(fail);
   }
 
   #startLoops(): void {
     const { kv, layout, keepMs, clusterClock } = this.#host.queue;
-    const { claim, workers, delayed, schedules, sweep, histories, clock, overdue, abandoned, rewind } = this.#wakeups;
+    const { claim, recovery, restores, delayed, schedules, sweep, histories, clock, overdue, abandoned, rewind } =
+      this.#wakeups;
     const { signal } = this.#beginShutdownController;
     const sweeper = new Sweeper(kv, layout, () => this.#workers.keepMs ?? keepMs);
     const ifFirst =
       (job: LoopIteration): LoopIteration =>
       () =>
         this.#workers.runsTimers ? job() : undefined;
-    void this.#runLoop(workers, () => this.#updateWorkers());
+    void this.#runLoop(recovery, () => this.#recoverOrphans());
+    void this.#runLoop(restores, () => this.#restoreDetector.announce());
     let { setBackCount } = clusterClock;
     void this.#runLoop(clock, async () => {
       await clusterClock.sync(clockSyncIntervalMs / 2);
@@ -262,7 +279,8 @@ export class WorkerSession {
     void this.#runLoop(
       histories,
       ifFirst(async () => {
-        for (const sweepKeys of [sweepHistories, sweepMailboxes, sweepHolderHints]) await sweepKeys(kv, layout, signal);
+        for (const sweepKeys of [sweepHistories, sweepMailboxes, sweepHolderHints, sweepLocators])
+          await sweepKeys(kv, layout, signal);
         return housekeepingIntervalMs;
       }),
     );
@@ -271,7 +289,8 @@ export class WorkerSession {
       abandoned,
       ifFirst(() => cancelAllAbandoned(kv, layout, signal).then(() => housekeepingIntervalMs)),
     );
-    const claimNext: LoopIteration = () => (this.#watchStartCount > 0 ? this.#claimNext() : undefined);
+    const claimNext: LoopIteration = () =>
+      this.#watchStartCount > 0 && this.#hasSeenWorkers ? this.#claimNext() : undefined;
     this.#claimLoop = this.#runLoop(claim, claimNext, this.#drainController.signal);
   }
 
@@ -291,8 +310,7 @@ export class WorkerSession {
   }
 
   #onQueueWatchStart(): void {
-    this.#watchStartCount++;
-    this.#claimer.readyPartitions.onTaskAdded();
+    if (this.#watchStartCount++ > 0) this.#onRescan();
     this.#delayedTaskScheduler.onKeyAdded();
     this.#cronScheduler.onKeyAdded();
     this.#wakeups.claim.notify();
@@ -302,10 +320,9 @@ export class WorkerSession {
   }
 
   #onQueueEvent({ keyText, revision }: WatchEvent): void {
-    const { ready, delayed, scheduleTimersPrefix, cancelPrefix, fenceKey } = this.#host.queue.layout;
-    if (keyText.startsWith(ready)) {
-      this.#claimer.readyPartitions.onTaskAdded(keyText);
-      this.#wakeups.claim.notify();
+    const { delayed, scheduleTimersPrefix, cancelPrefix, fenceKey, rescanKey } = this.#host.queue.layout;
+    if (keyText.startsWith(rescanKey)) {
+      this.#onRescan();
     } else if (keyText.startsWith(delayed)) {
       this.#delayedTaskScheduler.onKeyAdded(keyText);
       this.#wakeups.delayed.notify();
@@ -352,12 +369,32 @@ export class WorkerSession {
     });
   }
 
-  /** Also called when the limits have changed. */
-  #onWorkersChanged(mayHaveDied: boolean): void {
-    this.#limiter.areLimitsStale = true;
+  #onRescan(): void {
+    this.#readyQueue.rewind();
+    this.#needsClaimCheck = true;
     this.#wakeups.claim.notify();
-    this.#needsRecovery ||= mayHaveDied;
-    this.#wakeups.workers.notify();
+    this.#requestRecovery();
+  }
+
+  #onWorkersOrLimits(changes: readonly KeyChange[], isSnapshot: boolean, revision: number): void {
+    const { layout } = this.#host.queue;
+    const limits = changes.find(({ keyText }) => keyText === layout.limitsKey);
+    if (isSnapshot || limits !== undefined) this.#limiter.setLimits(limits?.entry, revision);
+    const registrations = changes.filter((change) => change !== limits);
+    const wasFirst = this.#workers.runsTimers;
+    this.#workers.applyChanges(layout, registrations, isSnapshot);
+    if (!this.#workers.isRegistered) return this.end(leaseLostError());
+    this.#hasSeenWorkers = true;
+    this.#readyQueue.onWorkersChanged();
+    this.#restoreDetector.setActive(this.#workers.runsTimers);
+    for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
+    if (!wasFirst) for (const name of ['histories', 'abandoned', 'rewind'] as const) this.#wakeups[name].notify();
+    if (isSnapshot || registrations.some(({ entry }) => entry === undefined)) this.#requestRecovery();
+  }
+
+  #requestRecovery(): void {
+    this.#needsRecoverySinceMs ??= this.#host.queue.kv.clock.nowMs();
+    this.#wakeups.recovery.notify();
   }
 
   async #claimNext(): Promise<number | undefined> {
@@ -370,27 +407,31 @@ export class WorkerSession {
       }
     }
     this.#checkedWatchStartCount = gaps;
+    if (this.#needsClaimCheck) await this.#releaseRestoredClaims();
     return this.#claimer.claimNext();
   }
 
-  async #updateWorkers(): Promise<number | undefined> {
+  async #releaseRestoredClaims(): Promise<void> {
+    const active = [...this.#slots.activeExecutions.keys()].map(({ claim }) => claim);
+    this.#needsClaimCheck = false;
+    await releaseRestoredClaims(this.#host.queue, this.#workers.ownId, active).catch((error: unknown) => {
+      this.#needsClaimCheck = true;
+      throw error;
+    });
+  }
+
+  /** Two workers read the claims. If one of them leaves before it has done so, that requests another recovery. */
+  async #recoverOrphans(): Promise<number | undefined> {
     const { queue, reportError } = this.#host;
-    const workers = await readWorkers(queue.kv, queue.layout);
-    if (!workers.some(({ id }) => id === this.#workers.ownId)) {
-      this.end(leaseLostError());
-      return undefined;
-    }
-    const wasFirst = this.#workers.runsTimers;
-    this.#workers.update(workers);
-    this.#claimer.onWorkersChanged();
-    for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
-    if (!wasFirst) for (const name of ['histories', 'abandoned', 'rewind'] as const) this.#wakeups[name].notify();
-    if (!this.#needsRecovery) return undefined;
-    const waitMs = this.#recoverAtMs - queue.kv.clock.nowMs();
+    const { runsTimers, isNewest } = this.#workers;
+    const sinceMs = this.#needsRecoverySinceMs;
+    if (sinceMs === undefined || !(runsTimers || isNewest)) return (this.#needsRecoverySinceMs = undefined);
+    const waitMs =
+      Math.max(this.#recoverAtMs, sinceMs + (runsTimers ? 0 : secondRecoveryDelayMs)) - queue.kv.clock.nowMs();
     if (waitMs > 0) return waitMs;
-    this.#needsRecovery = false;
+    this.#needsRecoverySinceMs = undefined;
     await requeueOrphans(queue, reportError).catch((error: unknown) => {
-      this.#needsRecovery = true;
+      this.#needsRecoverySinceMs = sinceMs;
       throw error;
     });
     return undefined;

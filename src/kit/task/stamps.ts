@@ -2,8 +2,7 @@
 // that created them, so new ones would sort before the workers' read positions and never run.
 
 import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
-import { allPartitionIndexes } from './ready-partitions.js';
-import { prefixRangeEnd, firstStampOfRevision } from './layout.js';
+import { allPartitionIndexes, prefixRangeEnd, firstStampOfRevision } from './layout.js';
 import type { QueueContext } from './settings.js';
 
 /** Fails with FUTURE_REVISION. */

@@ -123,7 +123,7 @@ export async function planTaskEnd(
     ...release.success,
   ];
   if (state === 'waiting') success.push({ increment: `${layout.orderingKeyPrefix}${queueEntry.key}`, by: -1 });
-  if (queueEntry.holdsKey === true) success.push({ delete: `${layout.keyHolderPrefix}${queueEntry.key}` });
+  if (queueEntry.hasLocator === true) success.push({ delete: layout.locatorPrefix + queueEntry.id });
   if (readCurrentHistory(layout, queueEntry.id, record.header, envelope) !== undefined) {
     success.push({ delete: { prefix: layout.historiesPrefix(queueEntry.id) } });
   }
