@@ -1,5 +1,6 @@
 // The test tiers as Vitest projects. `npm test` runs quick and smoke; CONTRIBUTING.md describes all of them.
 
+import { availableParallelism } from 'node:os';
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isCi } from './test/ci.js';
@@ -45,6 +46,17 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
+/** Settings of the tiers that compute all the time. */
+const inMemory = {
+  // Simulations allocate many short-lived objects, and a larger young generation is collected less often.
+  execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
+  // Otherwise each use of an import from a package or from Node passes through a proxy.
+  deps: { interopDefault: false },
+};
+
+/** Each worker of `npm test` loads and warms up all sources, so a worker without a core of its own only adds work. */
+const workerPerCore = { maxWorkers: Math.min(workerCount, availableParallelism()), sequence: { groupOrder: 1 } };
+
 const exclude = tierPatterns.release;
 
 export default defineConfig({
@@ -60,14 +72,11 @@ export default defineConfig({
         // Loading and warming up the sources for each file would take longer than the short form of its tests.
         // The full form also measures CPU time and memory, which the garbage of other files would distort.
         isolate: isFullRun,
+        ...(isFullRun ? {} : inMemory),
+        ...workerPerCore,
       }),
-      tier('smoke', { include: tierPatterns.smoke }),
-      tier('slow', {
-        include: tierPatterns.slow,
-        isolate: false,
-        // Simulations allocate many short-lived objects, and a larger young generation is collected less often.
-        execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
-      }),
+      tier('smoke', { include: tierPatterns.smoke, ...workerPerCore }),
+      tier('slow', { include: tierPatterns.slow, isolate: false, ...inMemory }),
       tier('e2e', { include: tierPatterns.e2e, exclude }),
       tier('integration', { include: tierPatterns.integration, exclude }),
       tier('release', { include: tierPatterns.release }),

@@ -10,6 +10,7 @@ import { bodyBytesMax, FrameReader, FrameWriter } from '../../src/backup/frames.
 import { encodeHeader } from '../../src/backup/header.js';
 import { KvorumError } from '../../src/base/errors.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
+import { iterations } from '../iterations.js';
 import { backupOf, header, partsOf, versionsIn, versionsOf } from './samples.js';
 
 const noBytes = new Uint8Array(0);
@@ -75,7 +76,7 @@ describe('a backup', () => {
       const deletions = all.filter(({ deleted }) => deleted).length;
       expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
     });
-    fc.assert(property, { numRuns: 200 });
+    fc.assert(property, { numRuns: iterations(200, 50) });
   });
 
   test('is split into frames of bounded size, whatever the input batch', () => {

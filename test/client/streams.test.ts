@@ -14,6 +14,7 @@ import type { StreamHandle, StreamReader } from '../../src/client/engine/streams
 import { decodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ServerFrame } from '../../src/wire/clients/responses.js';
+import { iterations } from '../iterations.js';
 import type { ClusterNode, StreamRequestFrame } from './fake-cluster.js';
 import type { FakeLink } from './fake-world.js';
 import { Harness } from './harness.js';
@@ -531,5 +532,5 @@ test('order, credit and bounds hold for every reading speed, size and delay', ()
     }),
     consumers: fc.integer({ min: 1, max: 4 }),
   });
-  fc.assert(fc.property(run, checkRun), { numRuns: 60 });
+  fc.assert(fc.property(run, checkRun), { numRuns: iterations(60, 20) });
 });

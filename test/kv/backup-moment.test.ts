@@ -14,6 +14,7 @@ import type { ClientOperation, KeyRecord } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { RevisionTimeTable, revisionTimeRecord, type RevisionTime } from '../../src/kv/tables/revision-times.js';
 import type { StoreOperation } from '../../src/kv/store.js';
+import { iterations } from '../iterations.js';
 import { backupOf, header } from '../backup/samples.js';
 import { save, type Saved } from './backup-source.js';
 import { FakeStore } from './fake-store.js';
@@ -123,7 +124,7 @@ describe('a restore at a past revision', () => {
       expect(verifier.end().revision).toBe(written.revision);
     });
     const raise = (): ClientOperation => ({ kind: 'raiseRevision', revision: 2 });
-    await fc.assert(property, { numRuns: 100, examples: [[[[raise, 0]], 1, 1]] });
+    await fc.assert(property, { numRuns: iterations(100, 25), examples: [[[[raise, 0]], 1, 1]] });
   });
 
   test('continues above the newest revision of all backups, also from a migration backup', () => {

@@ -9,6 +9,7 @@ import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { SavedPart, SavedVersion } from '../../src/kv/backup/types.js';
 import { RestoreWriter, type RestoredState } from '../../src/kv/backup/writer.js';
 import type { EntryToApply, StateMachine } from '../../src/kv/state-machine.js';
+import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, bytes, command, openMachine, put, text, wholeRange } from './helpers.js';
 import { leasedBench, save, type Saved } from './backup-source.js';
@@ -96,7 +97,7 @@ describe('a restored store', () => {
         expect(newest.contentHash).toBe(after.contentHash);
       },
     );
-    fc.assert(property, { numRuns: 150 });
+    fc.assert(property, { numRuns: iterations(150, 40) });
   });
 
   test('has no sessions or leases, and deletes leased keys at restore time, lease by lease', () => {

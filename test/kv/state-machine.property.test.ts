@@ -439,7 +439,7 @@ describe('state machine against its model', () => {
         ranges += world.rangesNeeded;
         refused += world.refused;
       }),
-      { numRuns: 200 },
+      { numRuns: iterations(200, 50) },
     );
     expect(reads).toBeGreaterThan(0);
     expect(ranges).toBeGreaterThan(0);

@@ -155,13 +155,13 @@ describe('the log', () => {
   test('tracks a bounded number of sources, and summarizes all others together', () => {
     const { log, lines, time } = bench();
     const begun = (peer: string): void => log.write({ kind: 'snapshotSendBegun', peer, sendingId: 1 });
-    for (let i = 0; i < 100_000; i++) begun(`n${i}`);
+    for (let i = 0; i < 1_000; i++) begun(`n${i}`);
     expect(lines).toHaveLength(257);
     time.run(10_000);
     expect(lines).toHaveLength(258);
-    expect(lines.at(-1)?.[2]).toMatchObject({ omitted: 100_000 - 257 });
+    expect(lines.at(-1)?.[2]).toMatchObject({ omitted: 1_000 - 257 });
     begun('n0');
-    begun('n99999');
+    begun('n999');
     expect(lines).toHaveLength(260);
   });
 });

@@ -10,13 +10,26 @@ import { watchUnhandled } from './test-cluster-fixture.js';
 
 watchUnhandled();
 
-const valueBytes = mebibyte / 2;
+/** The threshold follows from the size of a flush, so small flushes let a small history matter. */
+const groupBytesMax = mebibyte / 8;
+const valueBytes = mebibyte / 16;
 const versions = 50;
 /** Two segments of a test cluster, and the largest flush. */
-const lowBytes = 2 * 65_536 + 2 * (16 * mebibyte + entryLimits.payloadBytesMax);
+const lowBytes = 2 * 65_536 + 2 * (2 * groupBytesMax + entryLimits.payloadBytesMax);
 
 function machineOf(c: TestCluster, name: string | undefined): TestCluster['machines'][number] {
   return c.machines.find((machine) => machine.name === name) ?? expect.fail();
+}
+
+async function startCluster(nodes: number): Promise<TestCluster> {
+  const c = await testCluster({ nodes });
+  for (const machine of c.machines) {
+    Object.assign(machine['config'].store, { groupBytesMax });
+    c.kill(machine.name);
+    c.restart(machine.name);
+  }
+  await c.waitFor(() => c.isReady);
+  return c;
 }
 
 /** Writes one version a second, and then leaves a node `freeBytes`, plus the space of what it compacts. */
@@ -35,7 +48,7 @@ function metricOf(c: TestCluster, name: string): unknown {
 }
 
 test('the leader drops just enough history for a follower, once that history is a minute old', async () => {
-  await using c = await testCluster();
+  await using c = await startCluster(3);
   const kv = c.client();
   await kv.put('ready', '');
   const { leader } = c;
@@ -61,7 +74,7 @@ test('the leader drops just enough history for a follower, once that history is 
 });
 
 test('a shortage that history did not cause costs none, and its failed writes are counted', async () => {
-  await using c = await testCluster({ nodes: 1 });
+  await using c = await startCluster(1);
   const kv = c.client();
   await fillDisk(c, 'n1', lowBytes / 2);
   await c.advance(65_000);

@@ -13,6 +13,7 @@ import type { StoreOperation, StoreRange, StoreRecord } from '../../src/kv/store
 import { HistoryScanner } from '../../src/storage/leveldb/history-scanner.js';
 import { HistoryTable } from '../../src/storage/leveldb/history-table.js';
 import { openLevelStore, type LevelStore } from '../../src/storage/leveldb/store.js';
+import { iterations } from '../iterations.js';
 import { creationAt } from '../kv/versions.js';
 
 let directory: string;
@@ -103,10 +104,10 @@ test('a scan merges overlapping tables with the changes that are in no table yet
       });
     },
   );
-  await fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: iterations(25, 10) });
   await write(revisions(200, 200));
   await write(revisions(701, 20), 'fourth');
-  await fc.assert(property, { numRuns: 25 });
+  await fc.assert(property, { numRuns: iterations(25, 10) });
 });
 
 test.each([[[9_000]], [[4_500, 4_500]]])('a scan omits more deletions than are remembered: %j', async (counts) => {

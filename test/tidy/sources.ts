@@ -41,8 +41,14 @@ export function repositorySources(): Source[] {
   );
 }
 
+/** Several rules need the imports, and finding them walks the whole file. */
+const importsBySource = new WeakMap<Source, Import[]>();
+
 export function importsOf(source: Source): Import[] {
+  const known = importsBySource.get(source);
+  if (known !== undefined) return known;
   const imports: Import[] = [];
+  importsBySource.set(source, imports);
   const add = (specifier: ts.Node | undefined, typeOnly: boolean, reExport = false): void => {
     if (specifier !== undefined && ts.isStringLiteral(specifier)) {
       imports.push({ specifier: specifier.text, typeOnly, reExport });

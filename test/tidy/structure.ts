@@ -80,9 +80,10 @@ function cyclesIn(nextOf: ReadonlyMap<string, Iterable<string>>): string[][] {
 export function checkPaths(texts: readonly Page[], existing: ReadonlySet<string>): string[] {
   return texts.flatMap(({ path, text }) => {
     const isPage = path.endsWith('.md');
-    const below = [...existing].filter((other) => other.startsWith(`${posix.dirname(path)}/`));
+    const directory = `${posix.dirname(path)}/`;
     const isOneBelow = (name: string): boolean =>
-      !name.includes('/') && below.filter((other) => other.endsWith(`/${name}`)).length === 1;
+      !name.includes('/') &&
+      [...existing].filter((other) => other.startsWith(directory) && other.endsWith(`/${name}`)).length === 1;
     const exists = (name: string): boolean =>
       basesOf(path).some((base) => existing.has(posix.join(base, name))) || isOneBelow(name);
     const isThere = (name: string): boolean => exists(name) || exists(`${name}.ts`);
