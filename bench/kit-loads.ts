@@ -18,6 +18,8 @@ export interface KitLoad {
   run(count: number): Promise<unknown>;
 }
 
+export const median = (numbers: number[]): number => numbers.sort((a, b) => a - b)[numbers.length >> 1] ?? NaN;
+
 /** Calls `act` `count` times from `inFlight` callers. */
 export async function repeat(count: number, act: (n: number, caller: number) => Promise<unknown>): Promise<void> {
   let next = 0;

@@ -89,15 +89,24 @@ export async function dbosLoad({ url, processes }: Postgres): Promise<KitLoad> {
   return { name: 'DBOS saga', processes, run: (count) => repeat(count, () => saga(payload)) };
 }
 
-export async function bullMqLoad(): Promise<KitLoad> {
-  const [port] = await findFreePorts(1);
+export async function startRedis(): Promise<{ port: number; pid: number }> {
+  const [port = 0] = await findFreePorts(1);
   const address = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', temporaryDirectory()];
   const durability = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const { pid = 0 } = start(programOf('redis-server', 'REDIS_BIN'), [...address, ...durability]);
   const ping = ['-h', '127.0.0.1', '-p', `${port}`, 'ping'];
   await until(() => execFileSync(programOf('redis-cli', 'REDIS_BIN'), ping, { stdio: 'pipe' }), 'Redis to listen');
+  return { port, pid };
+}
+
+export async function loadBullMq(): Promise<BullMq> {
   await loadPeer('ioredis');
-  const { Queue, Worker } = await loadPeer<BullMq>('bullmq');
+  return loadPeer<BullMq>('bullmq');
+}
+
+export async function bullMqLoad(): Promise<KitLoad> {
+  const { port, pid } = await startRedis();
+  const { Queue, Worker } = await loadBullMq();
   const connection = { host: '127.0.0.1', port };
   let queues = 0;
   return {
@@ -137,10 +146,20 @@ interface BullMq {
   Queue: new (
     name: string,
     options: object,
-  ) => { add(name: string, data: object): Promise<unknown>; close(): Promise<void> };
+  ) => {
+    add(name: string, data: object): Promise<unknown>;
+    pause(): Promise<void>;
+    resume(): Promise<void>;
+    getCompletedCount(): Promise<number>;
+    close(): Promise<void>;
+  };
   Worker: new (
     name: string,
-    handler: () => Promise<void>,
+    handler: (job: { data: unknown }) => Promise<void>,
     options: object,
-  ) => { on(event: 'completed', listener: () => void): void; close(): Promise<void> };
+  ) => {
+    on(event: 'completed', listener: () => void): void;
+    waitUntilReady(): Promise<unknown>;
+    close(): Promise<void>;
+  };
 }

@@ -1,12 +1,18 @@
 // npm run bench:run -- kit: the cost of events, tasks and sagas, with 256 bytes each and 64 in flight.
 //
 //   npm run bench:run -- kit [--count 5000] [--rounds 3] [--beside pg-boss,dbos,bullmq]
+//   npm run bench:run -- kit --workers 1,16 [--seconds 5] [--rounds 3] [--beside bullmq]
 //   npm run bench:run -- kit --long 1000000 [--block 100000]
 //
 // It reports the median rate and CPU time (three nodes and this process) of each load, also in units of one
 // put. A task is its start, claim and finish; a saga has three steps with an undo. --beside adds other systems
 // and the ratios to them. It installs their packages outside the repository and needs PostgreSQL and Redis;
 // POSTGRES_BIN and REDIS_BIN name the directories of programs that are not on PATH.
+//
+// --workers runs empty tasks of 100 bytes on one node, with each number of workers and 64 slots in all. In the flow, a
+// producer keeps 256 tasks unfinished; the CPU times are per task of that phase. The drain works off a backlog. The
+// pick-up is the median time from a start to its handler, at ten tasks a second. Each phase takes --seconds. The node
+// and Redis both sync before they respond, and keep ended tasks.
 //
 // --long runs that many tasks through one queue while ended ones are swept. After each block it reports the
 // rate, the CPU time per task, the records that are not swept yet and the disk use of one node. At the end it
@@ -23,14 +29,17 @@ import { createValueSerializer, schemalessSerializer } from '../src/kit/common/v
 import { parseRetryOptions } from '../src/kit/task/settings.js';
 import { TaskQueueClient } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
-import { countdown, inFlight, kvorumLoads, Payload, payload, repeat, type KitLoad } from './kit-loads.js';
+import { countdown, inFlight, kvorumLoads, median, Payload, payload, repeat, type KitLoad } from './kit-loads.js';
 import { bullMqLoad, dbosLoad, pgBossLoad, startPostgres } from './kit-peers.js';
+import { compareWorkerCounts } from './kit-workers.js';
 
 const { values } = parseArgs({
   options: {
     count: { type: 'string', default: '5000' },
     rounds: { type: 'string', default: '3' },
     beside: { type: 'string', default: '' },
+    workers: { type: 'string' },
+    seconds: { type: 'string', default: '5' },
     long: { type: 'string' },
     block: { type: 'string', default: '100000' },
   },
@@ -40,6 +49,10 @@ const [loadSize, rounds, block] = [size(values.count), size(values.rounds), size
 const peers = values.beside.split(',').filter(Boolean);
 if (peers.some((name) => !['pg-boss', 'dbos', 'bullmq'].includes(name))) {
   console.error(`--beside takes pg-boss, dbos and bullmq, separated by commas, not ${values.beside}`);
+  process.exit(2);
+}
+if (values.workers !== undefined && (values.long !== undefined || peers.some((name) => name !== 'bullmq'))) {
+  console.error('--workers cannot be combined with --long, and runs only beside bullmq');
   process.exit(2);
 }
 
@@ -64,8 +77,6 @@ async function measure(load: KitLoad, count: number): Promise<Stats> {
     cpuUs: meter.read(count).processorMicroseconds,
   };
 }
-
-const median = (numbers: number[]): number => numbers.sort((a, b) => a - b)[numbers.length >> 1] ?? NaN;
 
 async function compare(loads: readonly KitLoad[]): Promise<void> {
   const runs = new Map(loads.map(({ name }) => [name, [] as Stats[]]));
@@ -153,10 +164,7 @@ async function runLong(kv: Kvorum, nodes: readonly NodeProcess[], total: number,
   );
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
-}
-try {
+async function runOnThreeNodes(): Promise<void> {
   const { cluster, client } = await startCluster();
   const nodes = cluster.nodes.map(({ id }) => ({ id, pid: cluster.pid(id) ?? 0 }));
   if (values.long === undefined) {
@@ -169,6 +177,16 @@ try {
   } else {
     await runLong(client, nodes, size(values.long), cluster.nodes[0]?.dataDirectory ?? '');
   }
+}
+
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
+}
+try {
+  const counts = values.workers?.split(',').map((text) => integerParser(1, 1_000)(text));
+  const systems = peers.length > 0 ? (['kvorum', 'BullMQ'] as const) : (['kvorum'] as const);
+  if (counts === undefined) await runOnThreeNodes();
+  else await compareWorkerCounts(counts, systems, rounds, 1_000 * size(values.seconds));
 } finally {
   await cleanUpAll();
 }
