@@ -241,9 +241,11 @@ test('kvorum kit overview finds what needs an operator, and task discard --force
   );
   const table = await linesOf('kit overview');
   expect(table[0]).toMatch(
-    /^prefix +kind +ready +stuck +dead +blocked +oldest ready +overdue schedules +workers +running +delayed +overdue tasks$/,
+    /^prefix +kind +ready +stuck +dead +blocked +oldest ready +overdue schedules +workers +running +delayed +overdue tasks +waiting +oldest waiting +busy key$/,
   );
-  expect(table).toContainEqual(expect.stringMatching(/^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0 +0 +1 +0$/));
+  expect(table).toContainEqual(
+    expect.stringMatching(/^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0 +0 +1 +0 +1 +\d+ (s|min) +0 s$/),
+  );
   expect(await jsonOf('kit overview trouble/deep/')).toMatchObject([{ summaries: [{ dead: 1, blocked: 1 }] }]);
   expect(await linesOf('task show trouble/deep/ next')).toContainEqual(expect.stringMatching(/^blocked +.*fails/));
   expect(await run('task discard trouble/deep/ sleeps --force')).toMatchObject({

@@ -19,7 +19,10 @@ type Figure =
   | 'workers'
   | 'running'
   | 'delayed'
-  | 'overdueTasks';
+  | 'overdueTasks'
+  | 'waiting'
+  | 'oldestWaitingAgeMs'
+  | 'busyKeyAgeMs';
 
 interface Summary extends Readonly<Partial<Record<Figure, number>>> {
   readonly kind: 'queue' | 'log';
@@ -53,6 +56,9 @@ const columns: readonly Column[] = [
   { title: 'Running', figure: 'running', tab: 'running' },
   { title: 'Delayed', figure: 'delayed', tab: 'delayed' },
   { title: 'Overdue tasks', figure: 'overdueTasks', tab: 'delayed', tone: 'warn' },
+  { title: 'Waiting', figure: 'waiting', tab: 'waiting' },
+  { title: 'Oldest waiting', figure: 'oldestWaitingAgeMs' },
+  { title: 'Busy key', figure: 'busyKeyAgeMs' },
 ];
 
 /** Few enough that the longest prefixes still fit into a URL. */
@@ -117,7 +123,7 @@ function SummaryRow({ summary }: { readonly summary: Summary }): VNode {
       </td>
       {columns.map(({ figure, tone, tab }) => {
         const value = summary[figure];
-        const number = figure === 'oldestReadyAgeMs' ? formatDuration(value ?? 0) : formatCount(value);
+        const number = figure.endsWith('AgeMs') && value !== undefined ? formatDuration(value) : formatCount(value);
         const text = summary.truncated.includes(figure) ? `${number}+` : number;
         const content = tone && value ? <Badge tone={tone}>{text}</Badge> : text;
         const href = linkTo('kit', { kind, prefix: encodeUtf8(prefix), state: kind === 'queue' ? tab : undefined });

@@ -44,6 +44,19 @@ const gauges: readonly KitGauge[] = [
     figure: 'oldestReadyAgeMs',
     read: ({ oldestReadyAgeMs }) => oldestReadyAgeMs / 1_000,
   },
+  { name: 'waiting', help: 'Tasks that wait for their ordering key.', read: ({ waiting }) => waiting },
+  {
+    name: 'oldest_waiting_age_seconds',
+    help: 'The longest that a task has waited for its ordering key.',
+    figure: 'oldestWaitingAgeMs',
+    read: ({ oldestWaitingAgeMs }) => oldestWaitingAgeMs && oldestWaitingAgeMs / 1_000,
+  },
+  {
+    name: 'busy_key_age_seconds',
+    help: 'The longest that a task has waited for an ordering key whose holder is ready or running.',
+    figure: 'busyKeyAgeMs',
+    read: ({ busyKeyAgeMs }) => busyKeyAgeMs && busyKeyAgeMs / 1_000,
+  },
   {
     name: 'overdue_schedules',
     help: 'Schedules whose time passed more than a minute ago.',

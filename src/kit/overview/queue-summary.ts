@@ -6,6 +6,7 @@ import { TaskKeys, timedKey } from '../task/layout.js';
 import { parseSchedule } from '../task/records.js';
 import { measureLongestWait } from './ready-age.js';
 import type { KitSummary, TruncatedFigure } from './types.js';
+import { measureKeyWaits } from './waiting-age.js';
 
 /** A schedule or task that is this late is not merely waiting for a worker's next check. */
 const overdueAfterMs = 60_000;
@@ -31,12 +32,17 @@ export async function summarizeQueue(
     countOverdueSchedules(kv, layout, nowMs - overdueAfterMs, examinedMax),
     kv.count({ start: layout.delayed, end: timedKey(layout.delayed, nowMs - overdueAfterMs) }),
   ]);
-  const oldest = await measureLongestWait(kv, layout, counts, nowMs);
+  const [oldest, keyWaits] = await Promise.all([
+    measureLongestWait(kv, layout, counts, nowMs),
+    measureKeyWaits(kv, layout, nowMs, scannedMax),
+  ]);
   const scans: [TruncatedFigure, { readonly isTruncated: boolean }][] = [
     ['stuck', stuck],
     ['blocked', blocked],
     ['oldestReadyAgeMs', oldest],
     ['overdueSchedules', overdue],
+    ['oldestWaitingAgeMs', keyWaits.all],
+    ['busyKeyAgeMs', keyWaits.busy],
   ];
   return {
     kind: 'queue',
@@ -50,6 +56,9 @@ export async function summarizeQueue(
     dead: counts.dead,
     blocked: blocked.count,
     oldestReadyAgeMs: oldest.ageMs,
+    waiting: counts.waiting,
+    oldestWaitingAgeMs: keyWaits.all.ageMs,
+    busyKeyAgeMs: keyWaits.busy.ageMs,
     overdueSchedules: overdue.count,
     workers: counts.workers,
     isPaused,

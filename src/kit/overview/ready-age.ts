@@ -47,6 +47,16 @@ async function measureOldestReadyAge(kv: Kvorum, layout: TaskKeys, nowMs: number
   const readHead = (_: unknown, index: number): Promise<Entry[]> =>
     kv.range({ prefix: layout.partitionPrefix(index), limit: 1 }).all();
   const heads = (await Promise.all(Array.from({ length: queuePartitionCount }, readHead))).flat();
+  return measureOldestEntry(kv, layout, heads, nowMs);
+}
+
+/** How long the oldest of some ready or waiting tasks has been in its state. */
+export async function measureOldestEntry(
+  kv: Kvorum,
+  layout: TaskKeys,
+  heads: Entry[],
+  nowMs: number,
+): Promise<MeasuredAge> {
   const stampOf = ({ keyText }: Entry): string => keyText.slice(-revisionStampDigits);
   const [oldest] = heads.sort((a, b) => (stampOf(a) < stampOf(b) ? -1 : 1));
   if (oldest === undefined) return { ageMs: 0, isTruncated: false };
@@ -72,7 +82,7 @@ async function measureRevisionAge(kv: Kvorum, revision: number, nowMs: number): 
   return { ageMs: lowMs, isTruncated };
 }
 
-/** When a task became ready that has neither run nor waited for its ordering key. `undefined` for any other task. */
+/** When a task became ready that has neither run nor been handed its ordering key. `undefined` for any other task. */
 async function readFirstReadyTimeMs(kv: Kvorum, layout: TaskKeys, ready: Entry): Promise<number | undefined> {
   const queueEntry = parseQueueEntry(ready);
   const entry = await kv.get(layout.recordPrefix + queueEntry.id);

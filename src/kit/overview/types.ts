@@ -1,7 +1,15 @@
 // The statistics of the kit's overview. This file has no imports, so a browser can use it.
 
 /** A statistic that a limit on scanning can cut short. */
-export type TruncatedFigure = 'ready' | 'stuck' | 'blocked' | 'oldestReadyAgeMs' | 'overdueSchedules' | 'workers';
+export type TruncatedFigure =
+  | 'ready'
+  | 'stuck'
+  | 'blocked'
+  | 'oldestReadyAgeMs'
+  | 'overdueSchedules'
+  | 'workers'
+  | 'oldestWaitingAgeMs'
+  | 'busyKeyAgeMs';
 
 /** The statistics of one task queue or event log. Those that do not apply to a log are absent. */
 export interface KitSummary {
@@ -20,6 +28,12 @@ export interface KitSummary {
   readonly blocked: number;
   /** The longest that a task has waited for a worker, or that an unhandled event has existed. 0 if there is none. */
   readonly oldestReadyAgeMs: number;
+  /** The tasks that wait for their ordering key. */
+  readonly waiting?: number;
+  /** The longest that one of them has waited. */
+  readonly oldestWaitingAgeMs?: number;
+  /** The same for only the keys whose holder is ready or running. */
+  readonly busyKeyAgeMs?: number;
   /** The schedules whose time passed more than a minute ago. */
   readonly overdueSchedules?: number;
   /** The live workers. For a log, the followers that have a live process. */

@@ -32,6 +32,14 @@ export function positionForTask(hash: number, rank: WorkerRank): number {
   return positionAfter(group + (seed % groupSize) * queuePartitionCount, seed, rank);
 }
 
+/**
+ * For a task that `declineCount` workers could not run. During a deployment, the workers with other code are the newest
+ * or the oldest, so those two go first alternately.
+ */
+export function positionForDeclinedTask(hash: number, declineCount: number, rank: WorkerRank): number {
+  return positionAfter(declineCount % 2 === 1 ? rank.count - 1 : 0, hash, rank);
+}
+
 /** The first position goes round-robin, because each claim of a limited queue writes the gate. */
 export function positionForPermit(gateVersion: number, rank: WorkerRank): number {
   return positionAfter(gateVersion % rank.count, gateVersion, rank);

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { ClaimedTask } from './claim.js';
 import type { ClaimLimiter, ClaimPermit } from './claim-limiter.js';
-import { claimDelayMs, positionForPermit, positionForTask } from './claim-order.js';
+import { claimDelayMs, positionForDeclinedTask, positionForPermit, positionForTask } from './claim-order.js';
 import { buildClaimStep, splitClaims, toClaimedTask, wasQueuedBehindOrderingKey } from './claim-steps.js';
 import { DeferredTasks } from './deferred.js';
 import { leaseLostError } from './errors.js';
@@ -78,12 +78,12 @@ export class Claimer {
   }
 
   async #claimWithoutLimits(): Promise<number | undefined> {
-    const { queue, readyQueue, workers, limiter } = this.#host;
+    const { queue, readyQueue, limiter } = this.#host;
     if (readyQueue.needsRead()) await readyQueue.read();
     if (limiter.isLimited) return 0;
     const nowMs = queue.kv.clock.nowMs();
     let wakeAtMs = readyQueue.nextPollAtMs;
-    const isFirst = (task: ReadyTask): boolean => positionForTask(task.hash, workers.rankFor(task.queueEntry)) === 0;
+    const isFirst = (task: ReadyTask): boolean => this.#positionFor(task) === 0;
     const isDue = (task: ReadyTask): boolean => {
       const dueMs = this.#claimTimeMs(task);
       if (dueMs > nowMs) wakeAtMs = Math.min(wakeAtMs, dueMs);
@@ -99,13 +99,20 @@ export class Claimer {
     return wakeAtMs === Infinity ? undefined : wakeAtMs - nowMs;
   }
 
+  #positionFor({ hash, queueEntry }: ReadyTask): number {
+    const [rank, { declinedBy }] = [this.#host.workers.rankFor(queueEntry), queueEntry];
+    return declinedBy === undefined
+      ? positionForTask(hash, rank)
+      : positionForDeclinedTask(hash, declinedBy.length, rank);
+  }
+
   /** When this worker claims a task, unless another has done so by then. */
-  #claimTimeMs({ hash, queueEntry, seenAtMs }: ReadyTask): number {
-    const rank = this.#host.workers.rankFor(queueEntry);
-    const position = positionForTask(hash, rank);
+  #claimTimeMs(task: ReadyTask): number {
+    const { rank } = this.#host.workers;
+    const position = this.#positionFor(task);
     if (position === 0) return -Infinity;
     const delayMs = claimDelayMs(this.#hasTakenOver ? 1 : position, rank.count, this.#roundTripMs);
-    return Math.max(seenAtMs, this.#lostRaceAtMs) + delayMs;
+    return Math.max(task.seenAtMs, this.#lostRaceAtMs) + delayMs;
   }
 
   /** Any two claims of a limited queue conflict, so the workers are ordered for each permit instead of each task. */
@@ -126,10 +133,13 @@ export class Claimer {
   }
 
   #permitDelayMs({ gateChangeCount, gateVersion }: ClaimPermit): number {
-    const { queue, workers } = this.#host;
+    const { queue, workers, readyQueue } = this.#host;
     const nowMs = queue.kv.clock.nowMs();
     if (this.#permitWait?.gateChangeCount !== gateChangeCount) this.#permitWait = { gateChangeCount, sinceMs: nowMs };
-    const position = this.#hasFreedSlot ? 0 : positionForPermit(gateVersion, workers.rank);
+    const [next] = readyQueue.peek(1, () => true);
+    const isForEveryWorker = next === undefined || workers.rankFor(next.queueEntry).count === workers.rank.count;
+    const usualPosition = this.#hasFreedSlot ? 0 : positionForPermit(gateVersion, workers.rank);
+    const position = isForEveryWorker ? usualPosition : this.#positionFor(next);
     return this.#permitWait.sinceMs + claimDelayMs(position, workers.rank.count, this.#roundTripMs) - nowMs;
   }
 

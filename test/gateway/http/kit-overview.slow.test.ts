@@ -9,10 +9,12 @@ import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../
 import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
 import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../src/kit/overview/discovery.js';
+import { measureKeyWaits } from '../../../src/kit/overview/waiting-age.js';
+import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { compactAll } from '../../kit/faults.js';
-import { boom, overriding, skewed } from '../../kit/task/fixture.js';
+import { boom, never, overriding, skewed } from '../../kit/task/fixture.js';
 import { backendOf } from '../backends.js';
 import { HttpCaller } from './caller.js';
 
@@ -97,6 +99,33 @@ test('a task is as old as its latest wake-up, and a compaction marks an age that
   await compactAll(kv);
   expect(await ageOf('waits/')).toEqual([0, ['oldestReadyAgeMs']]);
   expect(await ageOf('fresh/')).toEqual([50, []]);
+});
+
+test('tasks that wait for a key have a count and an age, and a second age while its holder is ready or running', async () => {
+  const jobs = open('jobs/');
+  const worker = jobs.work((input, { sleep }) => (input === 'sleep' ? sleep('nap', 86_400_000) : never()), {
+    parallel: 2,
+  });
+  const queueBehind = async (input: string, key: string): Promise<void> => {
+    await jobs.start(input, { key });
+    await reach(await jobs.start('x', { key }), 'waiting');
+  };
+  for (const key of 'abc') await queueBehind('sleep', key);
+  await http.cluster.advance(20_000);
+  const about = (ms: number): unknown => expect.closeTo(ms, -4);
+  expect(await summaryOf('jobs/')).toMatchObject({ waiting: 3, oldestWaitingAgeMs: about(20_000), busyKeyAgeMs: 0 });
+  await queueBehind('run', 'z');
+  await http.cluster.advance(15_000);
+  const figures = { waiting: 4, oldestWaitingAgeMs: about(35_000), busyKeyAgeMs: about(15_000) };
+  expect(await summaryOf('jobs/')).toMatchObject({ ...figures, oldestReadyAgeMs: 0, truncated: [] });
+  expect((await http.get('/kit/metrics?prefix=jobs/', node)).text).toMatch(
+    /^kvorum_kit_waiting\{.*\} 4$[^]*^kvorum_kit_oldest_waiting_age_seconds\{.*\} 3\d\b[^]*^kvorum_kit_busy_key_age_seconds\{.*\} 1\d\b/m,
+  );
+  // The limit covers only the first keys, whose holders sleep.
+  const { busy } = await measureKeyWaits(kv, new TaskKeys('jobs/'), kv.clock.wallMs(), 50);
+  expect(busy).toEqual({ ageMs: about(15_000), isTruncated: true });
+  await worker.close({ graceMs: 0 });
+  expect(await summaryOf('jobs/')).toMatchObject({ ...figures, ready: 1 });
 });
 
 test('tasks that are due, or whose worker has died, age while no worker runs', async () => {

@@ -12,7 +12,7 @@ import { addClientFlags, withClient, type ClientFlags } from '../../terminal/opt
 import { alignColumns, printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { parsePrefix } from './shared.js';
 
-type Figure = TruncatedFigure | 'dead' | 'running' | 'delayed' | 'overdueTasks';
+type Figure = TruncatedFigure | 'dead' | 'running' | 'delayed' | 'overdueTasks' | 'waiting';
 
 const columns: readonly (readonly [title: string, figure: Figure])[] = [
   ['ready', 'ready'],
@@ -25,6 +25,9 @@ const columns: readonly (readonly [title: string, figure: Figure])[] = [
   ['running', 'running'],
   ['delayed', 'delayed'],
   ['overdue tasks', 'overdueTasks'],
+  ['waiting', 'waiting'],
+  ['oldest waiting', 'oldestWaitingAgeMs'],
+  ['busy key', 'busyKeyAgeMs'],
 ];
 
 export function addKitCommands(program: Command): void {
@@ -90,7 +93,7 @@ function formatTable(summaries: readonly KitSummary[]): string[] {
 function formatFigure(summary: KitSummary, figure: Figure): string {
   const value = summary[figure];
   if (value === undefined) return '-';
-  const text = figure === 'oldestReadyAgeMs' ? formatAge(value) : String(value);
+  const text = figure.endsWith('AgeMs') ? formatAge(value) : String(value);
   return summary.truncated.some((one) => one === figure) ? `${text}+` : text;
 }
 
