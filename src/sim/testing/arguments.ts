@@ -26,13 +26,18 @@ export function checkClusterOptions(options: TestClusterOptions): {
   readonly seed: number;
   readonly roundTripMs: number;
   readonly isRealTime: boolean;
+  readonly productionHistory: boolean;
 } {
-  copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time']);
-  const { time = 'virtual' } = options;
+  copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time', 'history']);
+  const { time = 'virtual', history = 'short' } = options;
   if (!['virtual', 'real'].includes(time)) {
     throw invalidArgumentError(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
   }
+  if (!['short', 'production'].includes(history)) {
+    throw invalidArgumentError(`history must be 'short' or 'production', not ${describeArgument(history)}`);
+  }
   return {
+    productionHistory: history === 'production',
     isRealTime: time === 'real',
     nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
     seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),

@@ -110,14 +110,17 @@ export class TestCluster implements AsyncDisposable {
     seed,
     nodes,
     roundTripMs,
+    productionHistory = false,
   }: {
     readonly seed: number;
     readonly nodes: number;
     readonly roundTripMs: number;
+    readonly productionHistory?: boolean;
   }) {
     this.#settleAroundSkipMs = settleAroundSkipMs + settleAroundSkipRoundTrips * roundTripMs;
     this.seed = seed;
-    this.#world = new World(faultFreePlan(seed, nodes), 'words');
+    const plan = faultFreePlan(seed, nodes);
+    this.#world = new World({ ...plan, knobs: { ...plan.knobs, productionHistory } }, 'words');
     this.#time = new VirtualTime(this.#world, () => this.#takeViolationError());
     this.#pendingCalls = new PendingCalls();
     this.#membership = new Membership(this.#world, roundTripMs, (condition) => this.#waitFor(condition, {}));

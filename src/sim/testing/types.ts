@@ -20,6 +20,11 @@ export interface TestClusterOptions {
    * clocks start at `Date.now()`.
    */
   readonly time?: 'virtual' | 'real' | undefined;
+  /**
+   * How much history the nodes retain. `'short'`, the default, compacts what is older than a minute. `'production'`
+   * uses the defaults of a real node: an hour, and the newest 10,000 revisions regardless of their age.
+   */
+  readonly history?: 'short' | 'production' | undefined;
 }
 
 /** Options of a test cluster's `client`. */

@@ -42,8 +42,11 @@ export function buildNodeConfig(knobs: Knobs, logEntriesMax = knobs.snapshotLogE
       // A small flush size also gives a small key cache, so that cache misses are tested.
       cacheBytesMax: knobs.groupBytesMax,
     },
-    // The minimum retention, so that long runs compact their early history.
-    history: { keepMs: nodeSettings.history.keepMs.min, revisionsMin: 0 },
+    // By default the minimum retention, so that long runs compact their early history.
+    history:
+      knobs.productionHistory === true
+        ? defaultNodeConfig.history
+        : { keepMs: nodeSettings.history.keepMs.min, revisionsMin: 0 },
     leaderLease: knobs.leaderLease ?? false,
     dropHistoryOnLowDisk: true,
     sliceMs: knobs.sliceMs,
