@@ -11,6 +11,7 @@ export type {
   EventHandlers,
   EventSchemas,
   EventTasks,
+  FinishOptions,
   Follower,
   FollowerReport,
   FollowerStatus,

@@ -76,6 +76,8 @@ describe('parsing', () => {
       'log followers',
       'log skip',
       'log forget',
+      'log retention',
+      'log trim',
       'task list',
       'task show',
       'task retry',

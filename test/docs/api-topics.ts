@@ -46,7 +46,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic(
       'Publish and follow events',
       'log Log',
-      /Event|^(Log|Follow|Append|Blocked|On[A-Z]|ReadStream|Recorded|Subscription)/,
+      /Event|^(Log|Follow|Finish|Append|Blocked|On[A-Z]|ReadStream|Recorded|Subscription)/,
     ),
     topic('Apply a request once', 'once', /^Once/),
     topic('Discover services', 'service Service', /^(Service|Instance|Register|Discovery)/),

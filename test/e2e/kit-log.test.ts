@@ -73,6 +73,18 @@ test('kvorum log lists events and followers, skips and forgets', async () => {
   });
 });
 
+test('kvorum log sets a retention, and trims', async () => {
+  const { client } = running;
+  await client.batch([{ putStamped: 'aged/e/', value: '{"id":"old","type":"Said","timeMs":0}\n""' }]);
+  await log(client, 'aged/', { Said: z.string() }).publish({ type: 'Said', data: 'new' });
+  expect(await linesOf('log retention aged/ 90d')).toEqual(['90d']);
+  expect(await jsonOf('log retention aged/')).toEqual([{ retentionMs: 90 * 86_400_000 }]);
+  expect(await jsonOf('log trim aged/')).toEqual([{ remaining: 1 }]);
+  expect(await jsonOf('log retention aged/ forever')).toEqual([{ retentionMs: null }]);
+  expect(await run('log retention aged/ 5m')).toMatchObject({ code: 2, stderr: expect.stringContaining('from 10m') });
+  expect([(await run('log retention typo/ 1d')).code, await client.count({ prefix: 'typo/' })]).toEqual([3, 0]);
+});
+
 test('kvorum task lists, retries, cancels and discards', async () => {
   const jobs = task(running.client, 'jobs/', { input: z.number() });
   const worker = jobs.work(() => Promise.reject(new Fatal('broken'))).on('error', () => undefined);

@@ -69,3 +69,14 @@ export async function withLostResponses<T>(cluster: TestCluster, client: string,
   cluster.heal();
   return result;
 }
+
+export const dayMs = 86_400_000;
+
+export async function keysBelow(kv: Kvorum, prefix: string): Promise<string[]> {
+  return (await kv.range({ prefix, keysOnly: true }).all()).map(({ keyText }) => keyText);
+}
+
+/** Skips a minute at a time, which runs the kit's background work, until `condition` holds. */
+export async function skipUntil(cluster: TestCluster, condition: () => Promise<boolean> | boolean): Promise<void> {
+  await cluster.waitFor(async () => (await condition()) || cluster.skip(61_000), { timeoutMs: 30_000 });
+}

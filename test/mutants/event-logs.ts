@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
+const retention = 'test/kit/retention.slow.test.ts';
 const logs = 'test/kit/log.test.ts';
 const follow = 'test/kit/follow.slow.test.ts';
 const on = 'test/kit/on.test.ts';
@@ -180,21 +181,21 @@ export const eventLogMutants: readonly Mutant[] = [
     test: { file: follow, name: 'is trimmed up to the slowest follower, until that is forgotten' },
     edits: [
       {
-        file: 'kit/log/retention.ts',
-        find: "if (kind !== 'forgotten' && position < bound) bound = position;",
+        file: 'kit/log/trim-round.ts',
+        find: "else if (cursor.kind !== 'forgotten' && cursor.position < bound) bound = cursor.position;",
         replace: '',
       },
     ],
   },
   {
     id: 'KL19',
-    name: 'a trim does not compare the key that a new follower rewrites',
-    test: { file: follow, name: 'is not trimmed past a follower that started meanwhile' },
+    name: 'a trim does not compare the settings of the log',
+    test: { file: retention, name: 'is saved at the last moment by a longer retention' },
     edits: [
       {
-        file: 'kit/log/retention.ts',
-        find: 'compare: [{ key: keys.settingsKey, modRevision: entry.modRevision }],',
-        replace: '',
+        file: 'kit/log/trim-round.ts',
+        find: 'modRevision: aboutRevision',
+        replace: 'exists: aboutRevision > 0',
       },
     ],
   },
@@ -293,5 +294,61 @@ export const eventLogMutants: readonly Mutant[] = [
       name: 'writes keys that were looked up while they were absent',
     },
     edits: [{ file: 'kv/memtables.ts', find: 'this.absentKeys.delete(version.key);', replace: '' }],
+  },
+  {
+    id: 'KL30',
+    name: 'a trim does not notice a new follower',
+    test: { file: retention, name: 'is saved at the last moment by a new follower' },
+    edits: [
+      {
+        file: 'kit/log/trim-round.ts',
+        find: 'compare.slice(0, comparedFollowersMax + 1)',
+        replace: 'compare.slice(comparedFollowersMax)',
+      },
+    ],
+  },
+  {
+    id: 'KL31',
+    name: 'a stream is deleted although its version has changed',
+    test: { file: retention, name: 'is saved at the last moment by an append' },
+    edits: [{ file: 'kit/log/trim-streams.ts', find: ', { key: nextKey, exists: false }', replace: '' }],
+  },
+  {
+    id: 'KL32',
+    name: 'a stream is deleted before a follower has passed it',
+    test: { file: retention, name: 'stays until every follower has passed it' },
+    edits: [
+      {
+        file: 'kit/log/trim-streams.ts',
+        find: 'lastPosition >= firstUnhandled',
+        replace: 'lastPosition > firstUnhandled',
+      },
+    ],
+  },
+  {
+    id: 'KL33',
+    name: 'an old finish deletes a new stream of the same name',
+    test: { file: retention, name: 'that was finished twice does not take a later stream of its name with it' },
+    edits: [
+      { file: 'kit/log/trim-streams.ts', find: 'lastPosition <= record.positionMax', replace: 'record.version > 0' },
+    ],
+  },
+  {
+    id: 'KL34',
+    name: 'the floor passes the header of a stream',
+    test: { file: retention, name: 'deletes old published events, and keeps the positions of streams' },
+    edits: [{ file: 'kit/log/trim-events.ts', find: 'hasPassedStreams || deletes', replace: 'deletes' }],
+  },
+  {
+    id: 'KL35',
+    name: 'an append continues a stream that is half deleted',
+    test: { file: retention, name: 'that is long disappears at once, and another process completes its deletion' },
+    edits: [
+      {
+        file: 'kit/log/writes.ts',
+        find: 'if (expectedVersion > 0) compare',
+        replace: 'if (expectedVersion < 0) compare',
+      },
+    ],
   },
 ];

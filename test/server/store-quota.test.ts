@@ -8,15 +8,16 @@ import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { sizeKey } from '../../src/kv/records/size-record.js';
 import { task } from '../../src/kit/index.js';
 import { RequestService } from '../../src/server/api/request-service.js';
-import { defaultNodeConfig, type NodeConfig } from '../../src/server/config/node-config.js';
+import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { StoreQuota } from '../../src/server/resources/store-quota.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/sim/index.js';
 import { encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { VirtualTime } from '../fake-time.js';
 import { iterations } from '../iterations.js';
 import { FakeStore } from '../kv/fake-store.js';
 import { Bench, bytes, command, del, deleteRange, ifRevision, openMachine, put } from '../kv/helpers.js';
 import { runTransfer, writeTo } from '../kv/snapshot-source.js';
+import { setQuota } from './set-quota.js';
 
 /** A leader with a quota of 1,000 bytes. A key of one letter is charged 65 bytes and its value. */
 function leaderOf(bench: Bench, quotaBytes = 1_000) {
@@ -335,12 +336,6 @@ test('a follower has a reserve once it leads, even if the previous leader had a 
   const claim = txn([del('a'), put('claimed', kibibyte)]);
   expect([send(grant(2_000)), send(claim), send(put('c', ''))]).toEqual(['proposed', 'proposed', 'NO_SPACE']);
 });
-
-/** A test cluster has no option for the quota. A machine keeps its configuration across restarts. */
-function setQuota({ machines }: TestCluster, quotaBytes: number): void {
-  for (const machine of machines)
-    Object.assign((machine as unknown as { config: NodeConfig }).config.store, { quotaBytes });
-}
 
 test('three nodes agree on the size, and each new leader enforces the quota and clears it', async () => {
   await using cluster = await testCluster({ nodes: 3, seed: 1 });

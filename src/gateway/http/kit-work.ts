@@ -66,7 +66,10 @@ export function publishEvent(
       const message = `there is no log below ${JSON.stringify(prefix)}; create it with log() of kvorum/kit, by following it or publishing to it`;
       throw new HttpError(404, 'NOT_FOUND', message);
     }
-    const store = new LogStore(kv, keys, formats, parseLogSettings(settings).keepMs);
+    const about = parseLogSettings(settings);
+    const store = new LogStore(kv, keys, formats, about.keepMs);
+    store.acceptSettings(about);
+    if (store.needsTrimming && kv.clock.random() < logTrimProbability) await trim(client, keys).catch(() => undefined);
     if (stream !== undefined && expected !== undefined) {
       const append = prepareAppend(store, [stream, [event], { expected }]);
       respondWith({ id: assertDefined(append.ids[0], 'the id of the event'), streamVersion: append.newVersion });
@@ -75,8 +78,6 @@ export function publishEvent(
     }
     const { id, value } = preparePublish(store, event);
     await store.checkSettingsAndPosition();
-    if (store.keepMs !== undefined && kv.clock.random() < logTrimProbability)
-      await trim(client, keys).catch(() => undefined);
     respondWith({ id });
     await kv.txn({ success: [{ putStamped: keys.eventsPrefix, value }] });
   });

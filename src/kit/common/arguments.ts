@@ -50,8 +50,8 @@ export function checkFunction<Fn>(value: Fn, what: string): Fn {
 }
 
 /** Validates `keepMs`: at least ten minutes, and at most a hundred years. */
-export function checkKeepMs(value: unknown): number {
-  return checkInteger(value, 'keepMs', kitLimits.keepMsMin, 36_500 * 86_400_000);
+export function checkKeepMs(value: unknown, what = 'keepMs'): number {
+  return checkInteger(value, what, kitLimits.keepMsMin, 36_500 * 86_400_000);
 }
 
 export function checkClient(kv: Kvorum, call: string): Kvorum {

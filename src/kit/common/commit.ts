@@ -50,5 +50,7 @@ export async function retryUntilResponse<Response>(
     } catch {
       throw uncertain;
     }
+    // The process may have been paused for longer than the first attempt's record is kept.
+    if (kv.clock.nowMs() >= deadlineMs) throw uncertain;
   }
 }

@@ -10,11 +10,14 @@ import type { HandlerContext } from '../common/context.js';
 import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
+import { isRefusedForSpace } from '../common/reserve.js';
 import { buildCursorUpdate, isCursorUnmoved, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
+import { commitBatch } from './full-store.js';
 import { HandlerScope, unawaitedCallError } from './handler-scope.js';
 import type { Cursor, EventRecord } from './layout.js';
 import type { StagedShutdown } from './shutdown.js';
+import type { LogStore } from './store.js';
 import { isOverTimeLimit, runWithTimeLimit } from './time-limit.js';
 import type { FollowOptions } from './types.js';
 
@@ -55,6 +58,7 @@ export type BatchOutcome =
   | { readonly kind: 'stalled'; readonly outageError?: unknown };
 
 export interface BatchConditions {
+  readonly store: LogStore;
   readonly shutdown: StagedShutdown;
   /** Whether the first event has stalled for so long that another stall counts as its failure. */
   readonly isStalledTooLong: boolean;
@@ -80,6 +84,7 @@ export class FollowerBatch {
   readonly #scopesByEventIndex = new Map<number, HandlerScope>();
   /** The number of events that the commit covers. */
   #handledEventCount = 0;
+  #hasHandlerWrites = false;
   #failure: EventFailure | undefined;
   /** The error of a handler that failed because the cluster was unavailable. */
   #outageError: unknown;
@@ -153,6 +158,8 @@ export class FollowerBatch {
       this.#handledEventCount++;
       if (expectationCount > 0 || operationCount >= batchOperationsMax || bytes >= batchBytesMax) break;
     }
+    const { operationCount, readCount } = control.size();
+    this.#hasHandlerWrites = operationCount > readCount;
     return control.detach();
   }
 
@@ -210,12 +217,18 @@ export class FollowerBatch {
   async #sendCommit(commit: DetachedCommit): Promise<BatchOutcome | 'unmet' | 'stale'> {
     const { kv } = this.#handler;
     const [signal, failure] = [this.#signal, this.#failure];
+    const batch = {
+      store: this.#conditions.store,
+      cursorKey: this.#state.key,
+      position: this.#events[0].position,
+      hasHandlerWrites: this.#hasHandlerWrites,
+    };
     for (let state = this.#state; ;) {
       const { kind, types, position } = state.cursor;
       const moved = { kind, types, position: this.#events[this.#handledEventCount - 1]?.position ?? position };
       const cursor = failure === undefined ? moved : blockedCursor(moved, failure, kv.clock.wallMs());
       const move = buildCursorUpdate(state, cursor);
-      const { response } = await retryUntilResponse(kv, () => commit(move), signal);
+      const { response } = await retryUntilResponse(kv, () => commitBatch(batch, move, commit), signal);
       if (response.succeeded) return { kind: 'moved', cursor, failure, revision: response.revision };
       if (response.unmet) return 'unmet';
       // A new release registers its types while this batch runs. That must not make the handlers run again.
@@ -229,7 +242,9 @@ export class FollowerBatch {
   async #onRejected(error: unknown): Promise<BatchOutcome> {
     this.#signal.throwIfAborted();
     const isUnknown = KvorumError.is(error) && error.outcome !== 'none';
-    if (isUnknown || isTransient(error) || KvorumError.is(error, 'CLOSED')) throw error;
+    // A smaller batch may fit into a full store.
+    const isOutage = isTransient(error) && !isRefusedForSpace(error);
+    if (isUnknown || isOutage || KvorumError.is(error, 'CLOSED')) throw error;
     return this.#handledEventCount > 1 ? this.#halveBatch() : this.#markBlocked(error);
   }
 

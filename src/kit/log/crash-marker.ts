@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { blockedCursor } from './batch.js';
-import { buildCursorUpdate, type CursorState } from './cursors.js';
+import { sendCursorUpdate, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 
 /**
@@ -32,8 +32,8 @@ export class CrashMarker {
     const message = `${starts} processes in a row ended or lost their lock while handling this event`;
     const failure = { event, error: new KvorumError('LOCK_LOST', message) };
     const cursor = starts < 2 ? state.cursor : blockedCursor(state.cursor, failure, kv.clock.wallMs());
-    const move = buildCursorUpdate(state, { ...cursor, starts: starts + 1 });
-    const { response } = await retryUntilResponse(kv, () => kv.txn(move, { signal }), signal);
+    const marked = { ...cursor, starts: starts + 1 };
+    const { response } = await retryUntilResponse(kv, () => sendCursorUpdate(kv, state, marked, { signal }), signal);
     if (response.succeeded) this.#cursorBeforeMark = { ...state, modRevision: response.revision };
   }
 
@@ -52,7 +52,7 @@ export class CrashMarker {
   async clearMark(options: { readonly timeoutMs?: number; readonly signal?: AbortSignal }): Promise<void> {
     const state = this.#cursorBeforeMark;
     if (state === undefined) return;
-    await this.#kv.txn(buildCursorUpdate(state, state.cursor), options);
+    await sendCursorUpdate(this.#kv, state, state.cursor, options);
     if (this.#cursorBeforeMark === state) this.#cursorBeforeMark = undefined;
   }
 }

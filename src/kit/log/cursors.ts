@@ -2,8 +2,9 @@
 // event log. Every change is a compare-and-swap. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';
-import type { CallOptions, Entry, Kvorum, Transaction } from '../../client/index.js';
+import type { CallOptions, Entry, Kvorum, Transaction, TransactionResult } from '../../client/index.js';
 import { retryUntilResponse } from '../common/commit.js';
+import { sendUsingReserve } from '../common/reserve.js';
 import { parseCursor, type Cursor, type LogKeys } from './layout.js';
 
 /** A cursor as it was read at `revision`. */
@@ -53,6 +54,16 @@ export function buildCursorUpdate({ key, modRevision }: CursorState<unknown>, ne
   return { compare: [{ key, modRevision }], success: [{ put: key, value: JSON.stringify(next) }] };
 }
 
+/** Sends `buildCursorUpdate` once. It works on a full store, because retention waits for the cursor. */
+export function sendCursorUpdate(
+  kv: Kvorum,
+  state: CursorState<unknown>,
+  next: Cursor,
+  options: CallOptions,
+): Promise<TransactionResult> {
+  return sendUsingReserve(buildCursorUpdate(state, next), state.key, (sent) => kv.txn(sent, options));
+}
+
 /** Returns false if the cursor had changed, possibly by an earlier attempt of this same write. */
 export async function writeCursor(
   kv: Kvorum,
@@ -60,7 +71,7 @@ export async function writeCursor(
   next: Cursor,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const { response } = await retryUntilResponse(kv, () => kv.txn(buildCursorUpdate(state, next), { signal }), signal);
+  const { response } = await retryUntilResponse(kv, () => sendCursorUpdate(kv, state, next, { signal }), signal);
   return response.succeeded;
 }
 
@@ -71,17 +82,29 @@ export async function listCursors(
   { namesMax = Infinity, ...options }: CallOptions & { readonly revision?: number; readonly namesMax?: number } = {},
 ): Promise<Map<string, Cursor>> {
   const cursors = new Map<string, Cursor>();
-  const end = `${keys.followersPrefix.slice(0, -1)}0`;
+  for await (const { name, cursor } of listFollowerDirectories(kv, keys, options)) {
+    if (cursor !== undefined) cursors.set(name, cursor);
+    if (cursors.size >= namesMax) break;
+  }
+  return cursors;
+}
+
+/** Yields the names that have any key, in key order. The worker of `on` can register before its cursor exists. */
+export async function* listFollowerDirectories(
+  kv: Kvorum,
+  keys: LogKeys,
+  options: CallOptions & { readonly revision?: number } = {},
+): AsyncGenerator<{ readonly name: string; readonly cursor: Cursor | undefined }, void> {
+  const end = keys.followersEnd;
   let { revision } = options;
   for (let from: { readonly start: string; readonly after?: Uint8Array } = { start: keys.followersPrefix }; ;) {
     const range = kv.range({ ...options, ...from, end, limit: 1, keysOnly: true, revision });
     const [first] = await range.all();
-    if (first === undefined) return cursors;
+    if (first === undefined) return;
     revision = range.revision;
     const [name = '', rest] = first.keyText.slice(keys.followersPrefix.length).split('/');
     const entry = await kv.get(keys.cursorKey(name), { ...options, revision });
-    if (entry !== undefined) cursors.set(name, parseCursor(entry));
-    if (cursors.size >= namesMax) return cursors;
+    if (rest !== undefined) yield { name, cursor: entry && parseCursor(entry) };
     from = { start: rest === undefined ? keys.followersPrefix : `${keys.followersPrefix}${name}0`, after: first.key };
   }
 }

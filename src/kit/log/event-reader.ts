@@ -12,6 +12,7 @@ import {
   type Cursor,
   type EventHeader,
   type EventRecord,
+  type LogSettings,
 } from './layout.js';
 import type { LogStore } from './store.js';
 
@@ -19,7 +20,7 @@ export interface PageEvent {
   readonly position: string;
   readonly id: string;
   readonly type: string;
-  /** `undefined` if the event is erased or of a type that the cursor does not list; an error if its record is corrupt. */
+  /** `undefined` if the event is erased, being deleted or of a type that the cursor does not list; an error if its record is corrupt. */
   readonly record: EventRecord | KvorumError | undefined;
 }
 
@@ -79,9 +80,10 @@ export class EventReader {
     const steps = [{ get: keys.cursorKey(this.#followerName) }, { get: keys.settingsKey }, { range }];
     try {
       const { results, revision } = await kv.txn({ success: steps }, { signal });
-      const [cursor, about] = results.map(({ entry }) => entry);
-      if (cursor === undefined || (about !== undefined && parseLogSettings(about).floor > position)) return undefined;
-      const events = await this.#loadEventData(results[2]?.entries ?? [], parseCursor(cursor), revision, signal);
+      const [cursor, aboutEntry] = results.map(({ entry }) => entry);
+      const about = aboutEntry && parseLogSettings(aboutEntry);
+      if (cursor === undefined || (about !== undefined && about.floor > position)) return undefined;
+      const events = await this.#loadEventData(results[2]?.entries ?? [], parseCursor(cursor), about, revision, signal);
       return { cursorRevision: cursor.modRevision, events };
     } catch {
       return undefined;
@@ -101,10 +103,10 @@ export class EventReader {
     const { cursor } = state;
     if (cursor === undefined || cursor.kind === 'forgotten') return { state, events: [] };
     const about = aboutEntry && parseLogSettings(aboutEntry);
-    if (about !== undefined) this.#store.checkKeepMs(about);
+    if (about !== undefined) this.#store.acceptSettings(about);
     this.#expectedPosition = this.#resolveStartPosition(cursor.position, about?.floor ?? '', revision);
     if (this.#expectedPosition !== expected) return undefined;
-    return { state, events: await this.#loadEventData(results[2]?.entries ?? [], cursor, revision, signal) };
+    return { state, events: await this.#loadEventData(results[2]?.entries ?? [], cursor, about, revision, signal) };
   }
 
   #resolveStartPosition(position: string, floor: string, revision: number): string {
@@ -123,6 +125,7 @@ export class EventReader {
   async #loadEventData(
     entries: readonly Entry[],
     { types }: Cursor,
+    about: LogSettings | undefined,
     revision: number,
     signal: AbortSignal,
   ): Promise<PageEvent[]> {
@@ -144,7 +147,8 @@ export class EventReader {
       const record =
         keyText === undefined ? found : tryParseEvent(stored[next++] ?? { keyText, value: new Uint8Array() });
       const isErased = !(record instanceof KvorumError) && record.header.erased === true;
-      return { position, id, type, record: isErased ? undefined : record };
+      const isDeleted = keyText !== undefined && found.header.stream === about?.deleting?.stream;
+      return { position, id, type, record: isErased || isDeleted ? undefined : record };
     });
   }
 }

@@ -6,10 +6,12 @@ import type { KvorumError } from '../../base/errors.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
 import { toErrorRecord } from '../common/errors.js';
+import { isRefusedForSpace } from '../common/reserve.js';
 import { FollowerBatch, type BatchOutcome } from './batch.js';
 import type { CrashMarker } from './crash-marker.js';
 import { writeCursor, type CursorState } from './cursors.js';
 import { EventReader, type EventPage, type PageEvent } from './event-reader.js';
+import { isRetentionWaitingAt } from './full-store.js';
 import { incompatibleEventError, subscribedTypes, type FollowerSettings } from './plan.js';
 import { invalidatePendingTrims, startTrimming } from './retention.js';
 import type { StagedShutdown } from './shutdown.js';
@@ -87,6 +89,8 @@ export class FollowLoop {
       } else if (first === undefined) {
         this.#host.onProgress();
         const ranges = [keys.eventRangeAfter(cursor.position), singleKeyRange(state.key)];
+        // An idle follower must notice that a retention is set.
+        ranges.push(singleKeyRange(keys.settingsKey));
         await waitForChange(kv, ranges, state.revision, signal);
       } else if (!this.#hasStarted) {
         await this.#markFirstAttempt(state, first);
@@ -127,11 +131,11 @@ export class FollowLoop {
 
   /** Runs a batch. While the follower catches up, it reads the next page meanwhile and returns it. */
   async #runBatch(state: CursorState, events: readonly [PageEvent, ...PageEvent[]]): Promise<EventPage | undefined> {
-    const { handler, batchSize } = this.#settings;
+    const { store, handler, batchSize } = this.#settings;
     const end = events.at(-1)?.position ?? '';
     const isFull = batchSize > 1 && events.length === batchSize;
     const reading = isFull ? this.#reader.readAhead(end, batchSize, this.#signal) : undefined;
-    const conditions = { shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
+    const conditions = { store, shutdown: this.#host.shutdown, isStalledTooLong: this.#isStalledTooLong() };
     const outcome = await new FollowerBatch(handler, state, events, conditions).run();
     await this.#handleOutcome(outcome, state);
     if (outcome.kind !== 'moved' || outcome.cursor.position !== end) return undefined;
@@ -152,9 +156,9 @@ export class FollowLoop {
   }
 
   async #markFirstAttempt(state: CursorState, event: PageEvent): Promise<void> {
-    const { kv, keys, keepMs } = this.#settings.store;
+    const { kv, keys, needsTrimming } = this.#settings.store;
     const { starts = 0, position, blocked } = state.cursor;
-    if (keepMs !== undefined && position === '') await invalidatePendingTrims(kv, keys, this.#signal);
+    if (needsTrimming && position === '') await invalidatePendingTrims(kv, keys, this.#signal);
     // A close waits for this write, because only a write that is known to have happened can be withdrawn.
     await this.#host.crashMarker.markAttempt(state, event, this.#host.shutdown.endSignal);
     if (starts > 0) this.#singleEventBatchesLeft = this.#settings.batchSize;
@@ -190,5 +194,8 @@ export class FollowLoop {
     if (entry?.text() !== JSON.stringify(cursor)) return;
     const delayMs = backoffMs(kv.clock, cursor.blocked?.attempts ?? 1, firstRetryDelayMs, retryMsMax);
     await waitForChange(kv, [singleKeyRange(key)], revision, this.#signal, delayMs);
+    // Only one batch gets the whole reserve until the next trim, so it should be a full one.
+    if (isRefusedForSpace(failure.error) && (await isRetentionWaitingAt(this.#settings.store, failure.event.position)))
+      [this.#batchSize, this.#singleEventBatchesLeft] = [this.#settings.batchSize, 0];
   }
 }

@@ -18,6 +18,7 @@ import { readCursor, skipEvent, writeCursor } from './cursors.js';
 import { readFollowerReport } from './inspect.js';
 import type { FollowerSettings } from './plan.js';
 import { FollowLoop, type IncompatibleEvent } from './follow-loop.js';
+import { startTrimming } from './retention.js';
 import { StagedShutdown } from './shutdown.js';
 import type { Follower, FollowerStatus } from './types.js';
 
@@ -178,6 +179,8 @@ export class LogFollower implements Follower {
     const { store, kind, from, types } = this.#settings;
     const signal = this.#shutdown.drainSignal;
     await store.checkSettingsAndPosition(signal);
+    // A full store may refuse the lock until the log has been trimmed.
+    startTrimming(store);
     for (let isDone = false; !isDone;) {
       const state = await this.#readOwnCursor();
       this.#startRevision = Math.min(this.#startRevision, state.revision);

@@ -40,6 +40,7 @@ export async function* listEvents(
   const lastKey = before && (stream === undefined ? keys.eventsPrefix : keys.streamPrefix(stream)) + before;
   for await (const page of readPages(kv, { ...range, after: lastKey, reverse, limit: pageSize, ...call })) {
     for (const entry of page) {
+      if (stream !== undefined && entry.keyText === keys.streamSealKey(stream)) return;
       const found = parseEvent(entry);
       const { stream: homeStream, version = 0 } = found.header;
       const isHeaderOnly = stream === undefined && homeStream !== undefined;

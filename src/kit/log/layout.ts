@@ -2,7 +2,7 @@
 // without knowing the events' schemas. This file has no Node imports.
 
 import type { ErrorRecord } from '../common/errors.js';
-import { parseRecord } from '../common/json-record.js';
+import { parseRecord, tryParseRecord } from '../common/json-record.js';
 
 const versionDigits = 12;
 export const streamVersionMax = 16 ** versionDigits - 2;
@@ -18,12 +18,18 @@ export class LogKeys {
   readonly eventsPrefix: string;
   /** The prefix of the consumers' (followers') keys. Each has its cursor, lock and tasks below `<name>/`. */
   readonly followersPrefix: string;
+  /** The exclusive end of those keys. */
+  readonly followersEnd: string;
+  /** The prefix of the records of finished streams (`FinishRecord`), whose keys end in a stamp. */
+  readonly finishedPrefix: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
     this.settingsKey = `${prefix}about`;
     this.eventsPrefix = `${prefix}e/`;
     this.followersPrefix = `${prefix}c/`;
+    this.followersEnd = `${prefix}c0`;
+    this.finishedPrefix = `${prefix}f/`;
   }
 
   /** The events after a position, or all for the empty position. */
@@ -38,6 +44,11 @@ export class LogKeys {
   /** An appended event. */
   streamEventKey(stream: string, version: number): string {
     return this.streamPrefix(stream) + formatStreamVersion(version);
+  }
+
+  /** Exists while a long stream is being deleted. It sorts before the stream's events. */
+  streamSealKey(stream: string): string {
+    return this.streamEventKey(stream, 0);
   }
 
   followerPrefix(name: string): string {
@@ -67,16 +78,53 @@ interface RawEntry {
 }
 
 export interface LogSettings {
-  /** Absent if events are kept forever. */
+  /** The option that the log was created with. It never changes, because every process compares it with its own. */
   readonly keepMs?: number | undefined;
-  /** The last position that was trimmed; empty if none was. */
+  /** The retention that was set later. It takes precedence over `keepMs`, and does not exceed it. */
+  readonly retentionMs?: number | undefined;
+  /** All events up to this position were trimmed; empty if none was. */
   readonly floor: string;
+  /** Only events of streams remain up to this position. */
+  readonly scanned?: string | undefined;
+  /** No record of a finished stream remains up to this stamp. */
+  readonly finishedFloor?: string | undefined;
+  /** What is left of the stream that is being deleted in parts. */
+  readonly deleting?: StreamVersion | undefined;
   /** The events up to `position` existed at `timeMs`. It keeps a writer's fast clock from stopping retention. */
   readonly seen?: { readonly position: string; readonly timeMs: number } | undefined;
 }
 
 export function parseLogSettings(entry: RawEntry): LogSettings {
   return parseRecord(entry, 'the settings of a log', { floor: 'string' });
+}
+
+/** `Infinity` if the log keeps everything. */
+export function retentionMsOf({ retentionMs, keepMs }: LogSettings): number {
+  return retentionMs ?? keepMs ?? Infinity;
+}
+
+/** A deletion that has begun is completed even if the retention is removed. */
+export function needsTrimming(about: LogSettings): boolean {
+  return retentionMsOf(about) < Infinity || about.deleting !== undefined;
+}
+
+/** The position up to which no published event remains. */
+export function trimmedPosition({ floor, scanned = '' }: LogSettings): string {
+  return scanned > floor ? scanned : floor;
+}
+
+export interface StreamVersion {
+  readonly stream: string;
+  readonly version: number;
+}
+
+export interface FinishRecord extends StreamVersion {
+  /** When the stream was declared finished, by the leader's clock. */
+  readonly timeMs: number;
+}
+
+export function tryParseFinishRecord({ value }: RawEntry): FinishRecord | undefined {
+  return tryParseRecord(value, { stream: 'string', version: 'number', timeMs: 'number' });
 }
 
 export interface EventHeader {
@@ -115,6 +163,15 @@ export function parseEvent({ keyText, value }: RawEntry): EventRecord {
     timeMs: 'number',
   });
   return { header, body: value.subarray(end + 1) };
+}
+
+/** Returns `undefined` for a corrupt record. */
+export function tryParseHeader(entry: RawEntry): EventHeader | undefined {
+  try {
+    return parseEvent(entry).header;
+  } catch {
+    return undefined;
+  }
 }
 
 /** The event that a follower cannot get past. */

@@ -6,10 +6,13 @@ import { checkTimeout } from '../../client/internal.js';
 import { checkFunction, checkKeepMs, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import type { HandlerContext } from '../common/context.js';
 import { forgetFollower } from './cursors.js';
+import { finish, finishInScope } from './finish.js';
 import { LogFollower } from './follower.js';
 import { EventFormats } from './formats.js';
-import { LogKeys } from './layout.js';
+import { LogKeys, type LogSettings } from './layout.js';
 import { checkFollowerName, createFollowerSettings } from './plan.js';
+import { checkRetentionMs, readRetention, writeRetention } from './retention-setting.js';
+import { startTrimming } from './retention.js';
 import { LogStore } from './store.js';
 import { eraseStream, readStream } from './streams.js';
 import { createEventTasksApi, LogSubscription } from './subscription.js';
@@ -55,15 +58,30 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
     append: (stream, events, given) => append(store, stream, events, given),
     read: (stream, given = {}) => readStream(store, stream, given) as AsyncIterable<Recorded<Schemas>>,
     erase: (stream) => eraseStream(store, stream),
+    finish: (stream, given) => finish(store, stream, given),
+    retention: async () => (await readRetention(kv, keys)) ?? store.keepMs ?? Infinity,
+    setRetention: (retentionMs) => setRetention(store, retentionMs),
     forget: async (name) => forgetFollower(kv, keys.cursorKey(checkFollowerName(name))),
     in: (tx) => ({
       publish: (event) => publishInScope(store, tx, event),
       append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
+      finish: (stream, given) => finishInScope(store, tx, stream, given),
     }),
     follow: (name, handlers, given = {}) => startFollower(store, name, handlers, given),
     on: (name, handlers, given = {}) => new LogSubscription(store, name, handlers, given),
     tasks: <Result>(name: string) => createEventTasksApi(store, name) as EventTasks<Result>,
   };
+}
+
+async function setRetention(store: LogStore, retentionMs: number): Promise<void> {
+  checkRetentionMs(retentionMs);
+  let about: LogSettings | undefined;
+  while (about === undefined) {
+    await store.createSettingsIfMissing();
+    about = await writeRetention(store.kv, store.keys, retentionMs);
+  }
+  store.acceptSettings(about);
+  startTrimming(store);
 }
 
 function startFollower(store: LogStore, name: string, given: unknown, options: FollowOptions): Follower {

@@ -6,13 +6,16 @@ import type { Kvorum } from '../../client/index.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';
-import { parseLogSettings, type LogSettings, type LogKeys } from './layout.js';
+import { needsTrimming, parseLogSettings, type LogSettings, type LogKeys } from './layout.js';
 
 export class LogStore {
   readonly kv: Kvorum;
   readonly keys: LogKeys;
   readonly formats: EventFormats;
   readonly keepMs: number | undefined;
+  /** Whether the log had a retention when its settings were last read. */
+  needsTrimming: boolean;
+  #settingsReadAtMs: number;
   /**
    * The pending first attempts to register the consumers (followers) that were started through this object.
    */
@@ -24,6 +27,8 @@ export class LogStore {
     this.keys = keys;
     this.formats = formats;
     this.keepMs = keepMs;
+    this.needsTrimming = keepMs !== undefined;
+    this.#settingsReadAtMs = kv.clock.nowMs();
   }
 
   /** Verifies `keepMs` and the newest position. It only reads, because a follower may lack write permission. */
@@ -31,7 +36,7 @@ export class LogStore {
     const { kv, keys } = this;
     const entry = await kv.get(keys.settingsKey, { signal });
     const about = entry === undefined ? undefined : parseLogSettings(entry);
-    if (about !== undefined) this.checkKeepMs(about);
+    if (about !== undefined) this.acceptSettings(about);
     const floor = about?.floor ?? '';
     const range = kv.range({ ...keys.eventRangeAfter(floor), reverse: true, limit: 1, keysOnly: true, signal });
     const [last] = await range.all();
@@ -40,13 +45,27 @@ export class LogStore {
       last === undefined ? floor : extractStamp(last.keyText),
       range.revision ?? 0,
     );
+    for (const stamp of [about?.scanned, about?.finishedFloor])
+      checkStampNotInFuture(`the log ${keys.prefix}`, stamp ?? '', range.revision ?? 0);
     return about;
   }
 
-  checkKeepMs({ keepMs }: LogSettings): void {
+  /** Reads the settings again if they are older than `ageMsMax`. The promise never rejects. */
+  refreshSettings(ageMsMax: number): Promise<unknown> | undefined {
+    const nowMs = this.kv.clock.nowMs();
+    if (nowMs - this.#settingsReadAtMs < ageMsMax) return undefined;
+    this.#settingsReadAtMs = nowMs;
+    return this.checkSettingsAndPosition().catch(() => undefined);
+  }
+
+  /** Takes note of the stored settings. Throws INVALID_ARGUMENT if the log was created with another `keepMs`. */
+  acceptSettings(about: LogSettings): void {
+    const { keepMs } = about;
+    this.needsTrimming = needsTrimming(about);
+    this.#settingsReadAtMs = this.kv.clock.nowMs();
     if (keepMs === this.keepMs) return;
     const describe = (ms: number | undefined): string => (ms === undefined ? 'no keepMs' : `keepMs ${ms}`);
-    const message = `the log ${this.keys.prefix} was created with ${describe(keepMs)}, but is opened with ${describe(this.keepMs)}; pass the same value, or use a new prefix`;
+    const message = `the log ${this.keys.prefix} was created with ${describe(keepMs)}, but is opened with ${describe(this.keepMs)}; pass the same value, and change the retention with setRetention() or kvorum log retention`;
     throw new KvorumError('INVALID_ARGUMENT', message, { details: { keepMs } });
   }
 

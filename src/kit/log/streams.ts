@@ -3,6 +3,7 @@
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { readPages } from '../common/pages.js';
+import { sendUsingReserve } from '../common/reserve.js';
 import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import type { LogStore } from './store.js';
 import type { ReadStreamOptions, Recorded } from './types.js';
@@ -17,11 +18,15 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
   const { kv, keys, formats } = store;
   checkName(stream, 'stream');
   const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs']);
-  const start = keys.streamEventKey(stream, checkInteger(from, 'from', 0, streamVersionMax));
+  const sealKey = keys.streamSealKey(stream);
+  // A read of the whole stream finds the seal without a request of its own.
+  const start = checkInteger(from, 'from', 0, streamVersionMax) > 1 ? keys.streamEventKey(stream, from) : sealKey;
   const end = keys.streamEventKey(stream, streamVersionMax + 1);
   return {
     async *[Symbol.asyncIterator]() {
       for await (const page of readPages(kv, { start, end, ...call })) {
+        if (page[0]?.keyText === sealKey) return;
+        if (from > 1 && (await kv.get(sealKey, call)) !== undefined) return;
         for (const entry of page) {
           const record = parseEvent(entry);
           const { id, type, timeMs, erased } = record.header;
@@ -50,7 +55,9 @@ export async function eraseStream({ kv, keys }: LogStore, stream: string): Promi
           value: encodeEvent({ ...parseEvent(entry).header, erased: true }),
         })),
       };
-      const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(erase));
+      const { response, wasRetried } = await retryUntilResponse(kv, () =>
+        sendUsingReserve(erase, keys.streamSealKey(stream), (sent) => kv.txn(sent)),
+      );
       if (response.succeeded || wasRetried) count += entries.length;
       isDone &&= response.succeeded;
     }

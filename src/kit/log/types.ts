@@ -20,6 +20,7 @@ export interface LogOptions {
   /**
    * Deletes events once they are this old and every follower has passed them. Such a log has no streams. All
    * users of the log must pass the same value. At least 600,000; default: events are kept forever.
+   * Prefer `setRetention`, which allows streams and can be changed.
    */
   readonly keepMs?: number | undefined;
 }
@@ -74,6 +75,12 @@ export type EventHandlers<Schemas extends EventSchemas, Context = HandlerContext
 /** The options of `append`. */
 export interface AppendOptions {
   /** The version of the stream's last event; 0 for a new stream. */
+  readonly expected: number;
+}
+
+/** The options of `finish`. */
+export interface FinishOptions {
+  /** The version of the stream's last event. At least 1. */
   readonly expected: number;
 }
 
@@ -180,6 +187,8 @@ export interface LogScope<Schemas extends EventSchemas = EventSchemas> {
     events: readonly NewEvent<Schemas>[],
     options: AppendOptions,
   ): Promise<{ readonly version: number; readonly ids: readonly string[] }>;
+  /** Declares a stream finished, as `Log.finish` does. `expected` includes the appends of this transaction. */
+  finish(stream: string, options: FinishOptions): Promise<void>;
 }
 
 /**
@@ -206,9 +215,22 @@ export interface Log<Schemas extends EventSchemas = EventSchemas> {
   read(stream: string, options?: ReadStreamOptions): AsyncIterable<Recorded<Schemas>>;
   /**
    * Removes the data of a stream's events, and returns how many had any. Ids and versions stay, and followers
-   * ignore the events. History, backups and the tasks of `on` keep their copies.
+   * ignore the events. History, the nodes' files, backups and the tasks of `on` keep their copies.
    */
   erase(stream: string): Promise<number>;
+  /**
+   * Declares a stream finished. It is deleted once the log's retention has passed since this call and every follower
+   * has passed its events, unless it is appended to meanwhile. Its name then counts as new, so `expected: 0` succeeds
+   * again, and new followers do not see its events. Fails with CONFLICT as `append` does.
+   */
+  finish(stream: string, options: FinishOptions): Promise<void>;
+  /** Returns the log's retention in milliseconds; `Infinity` if it keeps everything. */
+  retention(): Promise<number>;
+  /**
+   * Sets how long published events and finished streams are kept, for all processes and also for existing events. At
+   * least 600,000; `Infinity` keeps everything. Fails with INVALID_ARGUMENT if it exceeds the log's `keepMs`.
+   */
+  setRetention(retentionMs: number): Promise<void>;
   /**
    * Stops a follower permanently, so that it no longer delays trimming. Its name cannot be used again. Returns false
    * if there is no such follower.

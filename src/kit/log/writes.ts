@@ -10,17 +10,17 @@ import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { readPages } from '../common/pages.js';
 import { stampAfterRevision, extractStamp } from '../common/stamps.js';
-import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
-import { startTrimming } from './retention.js';
+import { encodeEvent, parseEvent, streamVersionMax } from './layout.js';
+import { prepareToWrite } from './retention.js';
 import type { LogStore } from './store.js';
 import type { AppendOptions, Log, LogScope } from './types.js';
+import { readVersionConflict } from './version-conflict.js';
 
 const appendEventsMax = 1_000;
 
 export async function publish(store: LogStore, event: unknown): ReturnType<Log['publish']> {
   const { id, value } = preparePublish(store, event);
-  await store.ensureWritable();
-  startTrimming(store);
+  await prepareToWrite(store);
   const { results } = await store.kv.txn({ success: [{ putStamped: store.keys.eventsPrefix, value }] });
   return { id, position: extractStamp(assertDefined(results[0]?.entry, 'the published event').keyText) };
 }
@@ -28,7 +28,7 @@ export async function publish(store: LogStore, event: unknown): ReturnType<Log['
 export function publishInScope(store: LogStore, tx: TransactionScope, event: unknown): ReturnType<LogScope['publish']> {
   const { id, value } = preparePublish(store, event, tx);
   tx.putStamped(store.keys.eventsPrefix, value);
-  requireScopeControl(tx).delayCommitUntil(store.ensureWritable().then(() => startTrimming(store)));
+  requireScopeControl(tx).delayCommitUntil(prepareToWrite(store));
   return { id };
 }
 
@@ -70,7 +70,7 @@ export function prepareAppend(
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
     throw invalidArgumentError(
-      `the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs`,
+      `the log ${keys.prefix} has keepMs, so it has no streams; use publish, or a log without keepMs and its setRetention()`,
     );
   }
   checkName(stream, 'stream');
@@ -102,15 +102,18 @@ export function prepareAppend(
 }
 
 export async function append(store: LogStore, ...given: AppendArguments): ReturnType<Log['append']> {
-  return commitAppend(store, prepareAppend(store, given));
+  const prepared = prepareAppend(store, given);
+  await prepareToWrite(store);
+  return commitAppend(store, prepared);
 }
 
 export async function commitAppend(store: LogStore, prepared: PreparedAppend): ReturnType<Log['append']> {
   const { kv, keys } = store;
-  const { newVersion, ids, lastKey, nextKey, records } = prepared;
+  const { stream, expectedVersion, newVersion, ids, lastKey, nextKey, records } = prepared;
   await store.ensureWritable();
   const compare: CompareOptions[] = [{ key: nextKey, exists: false }];
   if (lastKey !== undefined) compare.push({ key: lastKey, exists: true });
+  if (expectedVersion > 0) compare.push({ key: keys.streamSealKey(stream), exists: false });
   const success = records.flatMap(({ key, value, header }) => [
     { put: key, value },
     { putStamped: keys.eventsPrefix, value: header },
@@ -120,9 +123,7 @@ export async function commitAppend(store: LogStore, prepared: PreparedAppend): R
     ? extractStamp(assertDefined(response.results.at(-1)?.entry, 'the appended event').keyText)
     : wasRetried && (await findAppliedAppendPosition(store, prepared).catch(throwUnknownOutcome));
   if (typeof position === 'string') return { version: newVersion, position, ids };
-  const newest = { prefix: keys.streamPrefix(prepared.stream), reverse: true, limit: 1, keysOnly: true };
-  const [last] = await kv.range(newest).all();
-  throw versionConflictError(prepared, last?.keyText);
+  throw await readVersionConflict(store, 'append', { stream, version: expectedVersion });
 }
 
 /** Finds the last event of an append whose response was lost; `undefined` if that append was not applied. */
@@ -158,28 +159,20 @@ export async function appendInScope(
   ...given: AppendArguments
 ): ReturnType<LogScope['append']> {
   const prepared = prepareAppend(store, given, tx);
-  const { stream, newVersion, ids, lastKey, nextKey, records } = prepared;
-  requireScopeControl(tx).delayCommitUntil(store.ensureWritable());
-  const [next, last] = await Promise.all([tx.get(nextKey), lastKey === undefined ? true : tx.get(lastKey)]);
+  const { stream, expectedVersion, newVersion, ids, lastKey, nextKey, records } = prepared;
+  requireScopeControl(tx).delayCommitUntil(prepareToWrite(store));
+  const [next, last, seal] = await Promise.all([
+    tx.get(nextKey),
+    lastKey === undefined ? true : tx.get(lastKey),
+    expectedVersion > 0 ? tx.get(store.keys.streamSealKey(stream)) : undefined,
+  ]);
   // A concurrent append in the same transaction may have buffered this version during the reads.
-  if (next !== undefined || last === undefined || requireScopeControl(tx).hasWritten(nextKey)) {
-    const [newest] = await tx.range({
-      prefix: store.keys.streamPrefix(stream),
-      reverse: true,
-      limit: 1,
-      keysOnly: true,
-    });
-    throw versionConflictError(prepared, newest?.keyText);
+  if (next !== undefined || last === undefined || seal !== undefined || requireScopeControl(tx).hasWritten(nextKey)) {
+    throw await readVersionConflict(store, 'append', { stream, version: expectedVersion }, tx);
   }
   for (const { key, value, header } of records) {
     tx.put(key, value);
     tx.putStamped(store.keys.eventsPrefix, header);
   }
   return { version: newVersion, ids };
-}
-
-function versionConflictError({ stream, expectedVersion }: PreparedAppend, newestKey: string | undefined): KvorumError {
-  const version = newestKey === undefined ? 0 : parseStreamVersion(newestKey);
-  const message = `append: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expectedVersion} was expected; read it again and retry`;
-  return new KvorumError('CONFLICT', message, { details: { stream, expected: expectedVersion, version } });
 }

@@ -38,7 +38,7 @@ export class MigrationRun {
   readonly #kv: Kvorum;
   readonly #keys: MigrationKeys;
   readonly #migration: Migration;
-  readonly #options: TransactOptions & { readonly signal: AbortSignal };
+  readonly #options: TransactOptions & { readonly guard: Lock; readonly signal: AbortSignal };
   #attemptCount = 0;
   /** The scope of the page that `each` is working on. */
   #pageScope: TransactionScope | undefined;
@@ -199,6 +199,10 @@ export class MigrationRun {
             finished: call.earlierRangesHash,
             begun: call.cumulativeRangesHash,
           };
+    // A migration that deletes keys must get past pages that it leaves alone, even on a full store. The compare of a
+    // key that it does not write admits the commit to the quota's reserve.
+    const { operationCount, readCount } = requireScopeControl(tx).size();
+    if (operationCount === readCount) await tx.get(this.#options.guard.key);
     tx.put(keys.progressKey, JSON.stringify({ ...next, checksum }));
     return isDone;
   }

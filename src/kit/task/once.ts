@@ -88,8 +88,8 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const hash = fingerprint(input);
     // A repeat reads the record again, and its commit compares it.
     const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
-    const { response } = await retryUntilResponse(kv, send, given?.signal);
-    sweepIfDue();
+    // A failed call sweeps too, because expired records may be what fills the store.
+    const { response } = await retryUntilResponse(kv, send, given?.signal).finally(sweepIfDue);
     return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
   };
 }

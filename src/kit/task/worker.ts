@@ -6,6 +6,7 @@ import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { toErrorRecord } from '../common/errors.js';
 import { parseGraceMs, ErrorListeners, type CloseOptions, type Running } from '../common/running.js';
 import type { ExecutionHost } from './execution.js';
+import { sweepWithoutWorkers, unregisteredSweepIntervalMs } from './full-store.js';
 import { KnownMismatches } from './known-mismatches.js';
 import { readLimits } from './limits.js';
 import { describeIgnoredLimits } from './older-workers.js';
@@ -28,6 +29,7 @@ export class Worker implements Running<WorkerStatus> {
   #session: WorkerSession | undefined;
   #state: WorkerStatus['state'] = 'connecting';
   #blockedStatus: WorkerStatus['blocked'];
+  #nextSweepAtMs = 0;
 
   constructor(queue: QueueContext, handler: TaskHandler<unknown, unknown>, { parallel, ttlMs }: WorkSettings) {
     this.#errors = new ErrorListeners(`worker of ${queue.layout.prefix}`);
@@ -95,8 +97,18 @@ export class Worker implements Running<WorkerStatus> {
       const sinceMs = this.#blockedStatus?.sinceMs ?? Math.floor(clock.wallMs());
       this.#blockedStatus = { error: toErrorRecord(reason), sinceMs };
       this.#errors.emit(reason);
+      if (KvorumError.is(reason, 'NO_SPACE')) void this.#sweepIfDue();
     }
     this.#state = 'closed';
+  }
+
+  async #sweepIfDue(): Promise<void> {
+    const { queue } = this.#host;
+    if (queue.kv.clock.nowMs() < this.#nextSweepAtMs) return;
+    this.#nextSweepAtMs = Infinity;
+    // A failed sweep loses nothing: a later one repeats it.
+    await sweepWithoutWorkers(queue, this.#closeController.signal).catch(() => undefined);
+    this.#nextSweepAtMs = queue.kv.clock.nowMs() + unregisteredSweepIntervalMs;
   }
 
   async #runSession(ttlMs: number): Promise<unknown> {

@@ -9,13 +9,13 @@ import type { Kit } from './world.js';
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url));
 
-export async function loadKitOf(commit: string): Promise<Kit> {
+export async function loadKitOf<Module = Kit>(commit: string, file = 'task/task.ts'): Promise<Module> {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-kit-'));
   try {
     const archive = execFileSync('git', ['archive', commit, 'src/kit'], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['-x'], { cwd: directory, input: archive });
     for (const path of ['src/base', 'src/client', 'node_modules']) symlinkSync(join(root, path), join(directory, path));
-    return (await import(join(directory, 'src/kit/task/task.ts'))) as Kit;
+    return (await import(join(directory, 'src/kit', file))) as Module;
   } finally {
     rmSync(directory, { recursive: true });
   }
