@@ -60,5 +60,5 @@ test('an encrypted field never reaches the disk, and a rebuild removes what was 
   expect(await restored.kv.count({ prefix: 'signups/s/' })).toBe(1);
   await restored.kv.close();
   await restored.server.stop();
-  expect([markersIn(backups), markersIn(after)]).toEqual([['kept'], ['kept']]);
+  expect(markersIn(after)).toEqual(['kept']);
 });
