@@ -695,6 +695,50 @@ tests:
     alert_rule_test:
       - { alertname: KvorumLeasesNearLimit, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumSessionsNearLimit fires
+    interval: 1m
+    input_series:
+      - series: kvorum_session_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.8+0x30
+    alert_rule_test:
+      - { alertname: KvorumSessionsNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumSessionsNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The client sessions of kvorum are near a limit.
+              runbook: docs/operations/runbook.md#kvorumsessionsnearlimit
+  - name: KvorumSessionsNearLimit stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_session_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.79+0x30
+    alert_rule_test:
+      - { alertname: KvorumSessionsNearLimit, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumTokensNearLimit fires
+    interval: 1m
+    input_series:
+      - series: kvorum_token_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.8+0x30
+    alert_rule_test:
+      - { alertname: KvorumTokensNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumTokensNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The logins and tokens of kvorum are near a limit.
+              runbook: docs/operations/runbook.md#kvorumtokensnearlimit
+  - name: KvorumTokensNearLimit stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_token_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.79+0x30
+    alert_rule_test:
+      - { alertname: KvorumTokensNearLimit, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumBackupFailing fires
     interval: 1m
     input_series:

@@ -240,6 +240,26 @@ groups:
           summary: The leases and expiring keys of {{ $labels.job }} are near a limit.
           runbook: docs/operations/runbook.md#kvorumleasesnearlimit
 
+      - alert: KvorumSessionsNearLimit
+        expr: >-
+          max by (job, namespace) (kvorum_session_usage_ratio) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The client sessions of {{ $labels.job }} are near a limit.
+          runbook: docs/operations/runbook.md#kvorumsessionsnearlimit
+
+      - alert: KvorumTokensNearLimit
+        expr: >-
+          max by (job, namespace) (kvorum_token_usage_ratio) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The logins and tokens of {{ $labels.job }} are near a limit.
+          runbook: docs/operations/runbook.md#kvorumtokensnearlimit
+
       - alert: KvorumBackupFailing
         expr: kvorum_backup_failing == 1
         for: 1m

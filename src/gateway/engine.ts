@@ -21,6 +21,8 @@ import {
   type StreamReader,
   type StreamRequest,
 } from '../client/internal.js';
+import type { SessionId } from '../kv/commands.js';
+import { toGatewaySessionId } from '../kv/tables/session-reserve.js';
 import type { LinkRequester } from '../server/api/delegated-caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
@@ -150,6 +152,10 @@ export class GatewayEngine extends ClientEngine {
   override onConnectionLost(connection: Connection, requests: readonly SentRequest[]): void {
     super.onConnectionLost(connection, requests);
     this.onDialed();
+  }
+
+  protected override createSessionId(): SessionId {
+    return toGatewaySessionId(super.createSessionId());
   }
 
   /** Retrying cannot help while the leader runs a version that accepts no relayed requests. */

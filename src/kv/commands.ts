@@ -585,7 +585,7 @@ export const kvLimits = {
   sessionTtlMs: 60_000,
   /** How far a session's creation time may be ahead of the cluster time of the entry that opens it. */
   sessionAheadMsMax: 300_000,
-  /** The number of open sessions, and therefore of slots. */
+  /** The number of slots, and of open sessions apart from the reserve (tables/session-reserve.ts). */
   sessionsMax: 10_000,
   /**
    * The most results that one session caches above `acknowledgedThrough`. It is also how far a sequence may

@@ -19,6 +19,7 @@ import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, OperationState } from './operations/rule.js';
 import type { ApplyContext } from './apply-context.js';
+import { findReservePercent, withReserve } from './tables/session-reserve.js';
 import { isValidHeader, type Session, type SessionCheckResult } from './tables/sessions.js';
 
 // These numbers are part of the state hash and must never change.
@@ -80,10 +81,12 @@ export class Executor {
     if (context.activeSession !== undefined) return this.applyOperation(context, command, rule, context.activeSession);
     // A command with a malformed session header is never executed and touches no session.
     const isValid = isValidHeader(header);
+    const reservePercent = this.isEnabledAtFormatLevel(context, 'sessionReserve') ? findReservePercent(command) : 0;
     let verdict: SessionCheckResult = isValid
-      ? sessions.checkCommand(header, context.clusterTimeMs, rule.endsSession, context.principal)
+      ? sessions.checkCommand(header, context.clusterTimeMs, rule.endsSession, context.principal, reservePercent)
       : 'STALE';
-    if (verdict === 'execute' && state.tables.access.state.isEnabled) verdict = this.checkAccess(command);
+    if (verdict === 'execute' && state.tables.access.state.isEnabled)
+      verdict = this.checkAccess(command, reservePercent);
     let isHeld = true;
     if (verdict === 'execute') {
       if (!this.isEnabledAtFormatLevel(context, findNewestFeature(command, state.formatSupport.commandLevels)))
@@ -158,11 +161,15 @@ export class Executor {
    * since. A command without an `authorization` was admitted before access control was enabled. In both cases
    * the rejection is not cached, so the leader can authorize the command again.
    */
-  private checkAccess({ authorization, principal, session }: ClientCommand): SessionCheckResult {
+  private checkAccess(
+    { authorization, principal, session }: ClientCommand,
+    reservePercent: number,
+  ): SessionCheckResult {
     const { access, sessions } = this.state.tables;
     if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
     if (!sessions.opensSession(session)) return 'execute';
-    return sessions.countForOwner(principal) < access.userLimit(principal, 'sessions') ? 'execute' : 'SESSION_LIMIT';
+    const sessionsMax = withReserve(access.userLimit(principal, 'sessions'), reservePercent);
+    return sessions.countForOwner(principal) < sessionsMax ? 'execute' : 'SESSION_LIMIT';
   }
 
   /** Whether the lock that guards the command still has the same holder. */

@@ -38,6 +38,8 @@ export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<
  * `renewalRights`: renewing a lease needs write access to its keys.
  * `ttlLeaseRights`: revoking a TTL lease needs write access to its keys, even for its owner.
  * `ttlLeaseEviction`: at a limit on leases, a grant evicts empty TTL leases.
+ * `sessionReserve`: lease operations and the gateway may open sessions beyond the limits.
+ * `fleetLogins`: native logins have the limit of sliding logins.
  */
 export type CommandLevels = Readonly<
   Record<
@@ -49,13 +51,15 @@ export type CommandLevels = Readonly<
     | 'largeBulkDelete'
     | 'renewalRights'
     | 'ttlLeaseRights'
-    | 'ttlLeaseEviction',
+    | 'ttlLeaseEviction'
+    | 'sessionReserve'
+    | 'fleetLogins',
     number
   >
 >;
 
 /** The levels that this software reads and writes. */
-export const formatLevels = { min: 1, max: 12 } as const;
+export const formatLevels = { min: 1, max: 13 } as const;
 
 /**
  * Software below this level assumes that the bootstrap members never change. Membership entries themselves
@@ -100,6 +104,8 @@ export const commandLevels: CommandLevels = {
   ttlLease: 11,
   ttlLeaseRights: 12,
   ttlLeaseEviction: 12,
+  sessionReserve: 13,
+  fleetLogins: 13,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

@@ -66,7 +66,7 @@ import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './st
 import type { AppliedConfiguration } from './tables/configuration.js';
 import { Tables, type TableKinds, type TableName } from './tables/index.js';
 import { loadTables } from './tables/load.js';
-import type { LeaseUsage } from './tables/lease-capacity.js';
+import type { TableUsage } from './tables/usage.js';
 import type { Lease } from './tables/leases.js';
 import type { RevisionTime } from './tables/revision-times.js';
 
@@ -302,10 +302,20 @@ export class StateMachine {
   }
 
   /** The limit on leases, of the cluster or of a user, that is closest to being reached. Evictable leases do not count. */
-  get leaseUsage(): LeaseUsage {
+  get leaseUsage(): TableUsage {
     const { leases, access } = this.tables;
     const evicts = this.formatSupport.commandLevels.ttlLeaseEviction <= this.formatLevel;
-    return (evicts ? leases.capacityAfterEviction : leases.capacity).highestUsage((user) => access.leaseLimitOf(user));
+    return (evicts ? leases.capacityAfterEviction : leases.capacity).highestUsage((user) =>
+      access.limitOf(user, 'leases'),
+    );
+  }
+
+  get sessionUsage(): TableUsage {
+    return this.tables.sessions.highestUsage((user) => this.tables.access.limitOf(user, 'sessions'));
+  }
+
+  tokenUsage(wallMs: number): TableUsage {
+    return this.tables.access.tokenUsage(this.formatSupport.commandLevels.fleetLogins <= this.formatLevel, wallMs);
   }
 
   /** Whether a renewal by the principal would be applied now. */

@@ -1,10 +1,11 @@
-// The rules of format level 10 in the state machine: sliding logins, and the right to renew a lease.
+// The rules of format levels 10 and 13 in the state machine: sliding logins, the limits on logins, and the right to renew a lease.
 
 import { expect, test } from 'vitest';
 import { accessLimits, type Token } from '../../src/kv/access/model.js';
 import type { Command } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';
 import type { AccessTable } from '../../src/kv/tables/access.js';
+import { tableUsageWarnings } from '../../src/server/resources/table-usage.js';
 import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
@@ -47,7 +48,7 @@ test('sliding logins have their own limit, at which the least recently used one 
   const access = bench.machine.access as AccessTable;
   bench.entry(login(0, {}));
   // Logging in this often would take seconds.
-  for (let number = 1; number <= accessLimits.userSlidingLoginsMax; number++) {
+  for (let number = 1; number <= accessLimits.userFleetLoginsMax; number++) {
     const { token } = login(number) as Extract<Command, { kind: 'login' }>;
     access.put({ kind: 'token', token });
   }
@@ -60,6 +61,46 @@ test('sliding logins have their own limit, at which the least recently used one 
     true,
     true,
   ]);
+});
+
+/** Stores native logins directly, because logging in this often would take seconds. */
+function addLogins(bench: AccessBench, user: string, first: number, count: number, expiresMs = 1_000_000): void {
+  for (let number = first; number < first + count; number++) {
+    const token = tokenOf(user, number, { isLogin: true, expiresMs });
+    (bench.machine.access as AccessTable).put({ kind: 'token', token });
+  }
+}
+
+test.each([
+  [12, 1_000],
+  [13, 10_000],
+])('at format level %i, a user keeps %i native logins, with a warning from 80%% until they expire', (level, limit) => {
+  const bench = benchAt(level);
+  addLogins(bench, 'ada', 1, 0.8 * limit - 1);
+  expect(tableUsageWarnings(bench.machine, 0)).toEqual([]);
+  bench.one(login(20_000, {}));
+  expect(tableUsageWarnings(bench.machine, 0).join()).toContain(
+    `${0.8 * limit} of the ${limit} logins that the user ada`,
+  );
+  expect(tableUsageWarnings(bench.machine, 1_000_000)).toEqual([]);
+  addLogins(bench, 'ada', limit, 0.2 * limit - 1);
+  const { tokens } = bench.machine.access;
+  bench.one(login(20_001, {}));
+  expect([tokens.size, tokens.has(idOf(1))]).toEqual([limit, true]);
+  bench.one(login(20_002, {}));
+  expect([tokens.size, tokens.has(idOf(1))]).toEqual([limit, false]);
+});
+
+test("the logins of other users lower a user's limit only until they expire", () => {
+  const bench = benchAt();
+  addLogins(bench, 'ada', 1, 1_000);
+  addLogins(bench, 'bob', 10_000, 49_000, 5);
+  const access = bench.machine.access as AccessTable;
+  bench.one(login(2_000, {}));
+  expect(access.countTokens('ada')).toBe(1_000);
+  bench.nowMs = 5;
+  bench.one(login(2_001, { createdMs: 5 }));
+  expect([access.countTokens('ada'), access.tokens.size]).toEqual([1_001, 1_001]);
 });
 
 test('sliding logins and their extensions need format level 10', () => {

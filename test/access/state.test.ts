@@ -22,8 +22,8 @@ const grant = (leaseId: number): ClientOperation => ({ kind: 'grantLease', lease
 const revoke = (leaseId: number): ClientOperation => ({ kind: 'revokeLease', leaseId });
 const attach = (key: string, leaseId: number) => ({ kind: 'put', key, value: bytes(''), leaseId }) as const;
 
-function benchWithAda(): AccessBench {
-  const bench = new AccessBench();
+function benchWithAda(level?: number): AccessBench {
+  const bench = new AccessBench(level);
   bench.change(readRole('r', 'a', true), userWith('ada', 'r'), password(hash), {
     kind: 'createToken',
     token: tokenOf('ada', 1),
@@ -160,7 +160,9 @@ describe('with access control on', () => {
   test('the default share is a quarter of the sessions', () => {
     const bench = benchWithAda();
     bench.change(enable);
-    const results = bench.entry(...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', revoke(1), `s${i}`)));
+    const results = bench.entry(
+      ...Array.from({ length: 2_501 }, (_, i) => bench.commandOf('ada', put('a', ''), `s${i}`)),
+    );
     expect(results.findIndex(({ code }) => code === 'SESSION_LIMIT')).toBe(2_500);
   });
 });
@@ -176,7 +178,7 @@ describe('a login', () => {
   });
 
   test('replaces expired tokens, and then the oldest login', () => {
-    const bench = benchWithAda();
+    const bench = benchWithAda(12);
     const login = (number: number, expiresMs = 0) =>
       ({
         kind: 'login',

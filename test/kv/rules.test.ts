@@ -88,6 +88,8 @@ describe('operations', () => {
       'renewalRights',
       'ttlLease',
       'ttlLeaseEviction',
+      'sessionReserve',
+      'fleetLogins',
       'ttlLeaseRights',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];

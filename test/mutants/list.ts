@@ -69,6 +69,7 @@ import { taskWaitMutants } from './task-waits.js';
 import { taskMutants } from './tasks.js';
 import { transactionMutants } from './transactions.js';
 import { transferWindowMutants } from './transfer-windows.js';
+import { crowdMutants } from './crowds.js';
 import { ttlKeyMutants } from './ttl-keys.js';
 import { watchMutants } from './watches.js';
 
@@ -100,6 +101,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshotMutants,
   ...transferWindowMutants,
   ...ttlKeyMutants,
+  ...crowdMutants,
   ...levelSnapshotMutants,
   ...scanMutants,
   ...rangeMutants,

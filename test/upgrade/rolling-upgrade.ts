@@ -15,6 +15,7 @@ import { MixedCluster } from './cluster.js';
 import { ExpiringKeys } from './expiring-keys.js';
 import { Load } from './load.js';
 import { largeKey, probes } from './probes.js';
+import { checkCrowdRules } from './crowd-rules.js';
 import { checkTtlLeaseRules } from './ttl-lease-rules.js';
 
 export interface UpgradeResult {
@@ -45,6 +46,7 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   await untilServing();
   const fromLevel = await untilCaughtUp(kv);
   const tooNew = probes.filter(({ level }) => level > fromLevel);
+  const precedesCrowdRules = fromLevel === commandLevels.sessionReserve - 1;
   const hasSmallBulkDeletes = fromLevel >= commandLevels.etcdOption && fromLevel < commandLevels.largeBulkDelete;
   if (hasSmallBulkDeletes) await writeBulkKeys(kv);
   const expiringKeys = new ExpiringKeys(oldClient, kv, fromLevel < commandLevels.etcdOption ? [] : endpoints);
@@ -60,6 +62,7 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
       await assert.rejects(request(kv), { code: 'UNSUPPORTED' }, `${name} is refused`);
     if (hasSmallBulkDeletes && id === 'n2') await checkBulkDelete(kv, endpoints[1] ?? '', false);
     if (fromLevel === commandLevels.ttlLease && id === 'n2') await checkTtlLeaseRules(kv, connectOld, endpoints, false);
+    if (precedesCrowdRules && id === 'n2') await checkCrowdRules(kv, connectOld, endpoints, false);
   }
 
   await runUntil(['upgrade', '--yes', '--endpoints', endpoints.join(',')]);
@@ -69,6 +72,7 @@ export async function rollingUpgrade(earlier: string, roundTripMs = 0): Promise<
   if (hasSmallBulkDeletes) await checkBulkDelete(kv, endpoints[1] ?? '', true);
   await expiringKeys.verify(fromLevel >= commandLevels.ttlLease);
   if (fromLevel >= commandLevels.ttlLease) await checkTtlLeaseRules(kv, connectOld, endpoints, true);
+  if (precedesCrowdRules) await checkCrowdRules(kv, connectOld, endpoints, true);
   for (const { request, code } of probes)
     await (code === undefined ? request(kv) : assert.rejects(request(kv), { code }));
   if (fromLevel < commandLevels.etcdOption) await checkLargeValue(kv, oldClient);

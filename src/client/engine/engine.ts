@@ -9,6 +9,7 @@
 // dissertation §6.2 (finding the leader) and §6.3 (linearizable semantics by sessions).
 
 import { assertNever, assertDefined } from '../../base/assert.js';
+import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
@@ -82,7 +83,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.context = new EngineContext(env, resolveLimits(options.limits));
     const { limits, ownersByLink } = this.context;
     this.requestDeadlines = new TimerQueue(env.clock, env.timers);
-    this.sessions = new Sessions(env.entropy, limits.sessionIdleMs);
+    this.sessions = new Sessions(() => this.createSessionId(), limits.sessionIdleMs);
     this.abandonedFirstWrite = new AbandonedWriteTracker(this.context, (session, isOpen) => {
       this.sessions.onAbandonedFirstWriteEnd(session, isOpen);
       this.sender.scheduleSend();
@@ -323,6 +324,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     );
     closeRequest.setSessionSequence(session, session.takeSequence());
     this.admit(closeRequest);
+  }
+
+  protected createSessionId(): ByteString {
+    return toByteString(this.context.env.entropy.bytes(16));
   }
 
   /** A rate limit may refuse a session's first write for long. An empty renewal is exempt, so it can open another. */

@@ -7,8 +7,7 @@
 // acknowledges it (once, and the caller got `unknown`) or arrives after it and is rejected as STALE.
 
 import { assert, assertNever } from '../../base/assert.js';
-import { toByteString } from '../../base/bytes.js';
-import type { Entropy } from '../../base/env.js';
+import type { SessionId } from '../../kv/commands.js';
 import { retiredSessionsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
 import type { EngineResult } from './requests.js';
@@ -30,15 +29,15 @@ export type WriteOutcome =
   | 'dropped';
 
 export class Sessions {
-  private readonly entropy: Entropy;
+  private readonly createId: () => SessionId;
   private readonly idleMsMax: number;
   /** New writes go here. Never dead, never retired. */
   private currentSession: Session | undefined;
   /** Retired sessions whose writes are not all settled. */
   private readonly retiredSessions = new Set<Session>();
 
-  constructor(entropy: Entropy, idleMsMax: number) {
-    this.entropy = entropy;
+  constructor(createId: () => SessionId, idleMsMax: number) {
+    this.createId = createId;
     this.idleMsMax = idleMsMax;
   }
 
@@ -177,7 +176,7 @@ export class Sessions {
     if (session?.state === 'opening') return undefined;
     const clusterTimeMs = source.clusterTime(nowMs);
     if (clusterTimeMs === undefined) return undefined;
-    session = new Session(toByteString(this.entropy.bytes(16)), clusterTimeMs, nowMs);
+    session = new Session(this.createId(), clusterTimeMs, nowMs);
     this.currentSession = session;
     return session;
   }

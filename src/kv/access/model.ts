@@ -144,13 +144,13 @@ export const accessLimits = {
   /** The most roles of one user: enough for every stored role plus `root`. */
   userRolesMax: 1_001,
   tokensMax: 100_000,
-  /** The most login tokens of one user. A further login revokes the oldest token. */
+  /** The most logins of one user where `userFleetLoginsMax` does not apply. A further login revokes the oldest. */
   userLoginsMax: 1_000,
   /**
-   * Sliding logins count separately, because every instance of a service has one. This limit holds while the
-   * table has fewer than half of `tokensMax`, and `userLoginsMax` otherwise. The least recently used is revoked.
+   * Every instance of a service has a login. This limit holds while the table has fewer than half of `tokensMax`.
+   * Sliding logins count separately from the others, and the least recently used is revoked.
    */
-  userSlidingLoginsMax: 10_000,
+  userFleetLoginsMax: 10_000,
   loginTtlMs: 3_600_000,
   /** The encoded size of all users and roles. */
   tableBytesMax: 32 * 1_048_576,

@@ -15,11 +15,13 @@ import {
   type User,
 } from '../access/model.js';
 import { PermissionsCache } from '../access/permissions.js';
+import { measureTokenUsage, type TokenUsage } from './token-limits.js';
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { accessKey, accessRecord, itemStoreKey, type AccessItem } from '../records/access-record.js';
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
+import type { TableUsage } from './usage.js';
 
 interface StoredItem {
   readonly item: AccessItem;
@@ -54,9 +56,22 @@ export class AccessTable implements ReplicatedTable, AccessView {
   private readonly itemsBeforeCommand = new Map<ByteString, StoredItem | undefined>();
   /** For each item that changed since the last flush, the item in the store. */
   private readonly itemsBeforeFlush = new Map<ByteString, StoredItem | undefined>();
+  /** Kept until a token changes, because every status request needs it. */
+  private lastTokenUsage: TokenUsage | undefined;
 
   get size(): number {
     return this.users.size;
+  }
+
+  /** The limit on tokens, or on a user's logins, of which the largest share is in use. */
+  tokenUsage(hasFleetLogins: boolean, wallMs: number): TableUsage {
+    if (this.lastTokenUsage?.hasFleetLogins !== hasFleetLogins || wallMs >= this.lastTokenUsage.validUntilMs)
+      this.lastTokenUsage = measureTokenUsage(this.tokensByUser, hasFleetLogins, wallMs);
+    return this.lastTokenUsage.usage;
+  }
+
+  countTokens(user: string): number {
+    return this.tokensByUser.get(user)?.size ?? 0;
   }
 
   listTokens(user: string): Token[] {
@@ -72,10 +87,10 @@ export class AccessTable implements ReplicatedTable, AccessView {
     return this.users.get(principalToUserName(principal) ?? '')?.limits[what] ?? defaultUserLimits[what];
   }
 
-  /** The lease limit of the user with this name; `Infinity` if there is no such user, or access control is off. */
-  leaseLimitOf(name: string): number {
+  /** The limit of the user with this name; `Infinity` if there is no such user, or access control is off. */
+  limitOf(name: string, what: keyof typeof defaultUserLimits): number {
     const user = this.state.isEnabled ? this.users.get(name) : undefined;
-    return user === undefined ? Infinity : (user.limits.leases ?? defaultUserLimits.leases);
+    return user === undefined ? Infinity : (user.limits[what] ?? defaultUserLimits[what]);
   }
 
   /** Adds or replaces an item. `commit` or `rollBack` must follow within the same command. */
@@ -170,6 +185,7 @@ export class AccessTable implements ReplicatedTable, AccessView {
   }
 
   private indexToken(token: Token, isAdded: boolean): void {
+    this.lastTokenUsage = undefined;
     const ofUser = this.tokensByUser.get(token.user) ?? new Set();
     if (isAdded) ofUser.add(token);
     else ofUser.delete(token);

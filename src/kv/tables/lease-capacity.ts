@@ -4,19 +4,11 @@
 
 import { kvLimits, type PrincipalName } from '../commands.js';
 import { OwnerCounts } from './owner.js';
+import { highestUsage, type TableUsage } from './usage.js';
 
 export interface CountedLease {
   readonly owner: PrincipalName | undefined;
   readonly holdsTtlKeys: boolean;
-}
-
-/** How much of one limit is in use. */
-export interface LeaseUsage {
-  readonly used: number;
-  readonly limit: number;
-  readonly unit: 'leases' | 'bytes';
-  /** Absent for a limit of the cluster. */
-  readonly user?: string;
 }
 
 interface Totals {
@@ -63,15 +55,15 @@ export class LeaseCapacity {
   }
 
   /** The limit of which the largest share is in use. */
-  highestUsage(limitOfUser: (user: string) => number): LeaseUsage {
-    const usages: LeaseUsage[] = [
+  highestUsage(limitOfUser: (user: string) => number): TableUsage {
+    const usages: TableUsage[] = [
       { used: this.all.count, limit: kvLimits.leasesMax, unit: 'leases' },
       { used: this.all.bytes, limit: kvLimits.leaseTableBytesMax, unit: 'bytes' },
     ];
     for (const [user, used] of this.all.owners.entries()) {
       if (user !== undefined) usages.push({ used, limit: limitOfUser(user), unit: 'leases', user });
     }
-    return usages.reduce((highest, next) => (next.used / next.limit > highest.used / highest.limit ? next : highest));
+    return highestUsage(usages);
   }
 }
 

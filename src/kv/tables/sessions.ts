@@ -37,8 +37,10 @@ import {
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUseOwned, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
+import { withReserve } from './session-reserve.js';
 import { isSameClaim, SessionSlots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
+import { highestUsage, type TableUsage } from './usage.js';
 
 /** `'execute'` for a new command, a rejection code, or the cached result of a duplicate. */
 export type SessionCheckResult = 'execute' | RejectionCode | CachedResult;
@@ -50,8 +52,8 @@ export interface Session {
   readonly idHigh: number;
   readonly idLow: number;
   /**
-   * The session's slot while it is open. Sessions opened before the format level that introduced slots have
-   * none.
+   * The session's slot while it is open. Sessions opened before the format level that introduced slots, or from
+   * the reserve, have none.
    */
   slotClaim: SlotClaim | undefined;
   /** The cluster time at which the client claims to have chosen the id. */
@@ -138,6 +140,18 @@ export class SessionTable implements ReplicatedTable {
     return this.openCountsByOwner.countFor(owner);
   }
 
+  /** The limit of which the largest share is in use, not counting the reserve. */
+  highestUsage(limitOfUser: (user: string) => number): TableUsage {
+    const usages: TableUsage[] = [
+      { used: this.openCount, limit: kvLimits.sessionsMax, unit: 'sessions' },
+      { used: this.memoryBytes, limit: kvLimits.sessionTableBytesMax, unit: 'bytes' },
+    ];
+    for (const [user, used] of this.openCountsByOwner.entries()) {
+      if (user !== undefined) usages.push({ used, limit: limitOfUser(user), unit: 'sessions', user });
+    }
+    return highestUsage(usages);
+  }
+
   /** Whether executing a command with this header opens a session. */
   opensSession(header: SessionHeader): boolean {
     return header.sequence === 1 && this.find(header) === undefined;
@@ -156,11 +170,17 @@ export class SessionTable implements ReplicatedTable {
 
   /**
    * Decides how to handle a command with a valid session header, without changing anything. `closes` is true
-   * if the command closes its session.
+   * if the command closes its session. A new session may exceed the limits by `reservePercent`.
    */
-  checkCommand(header: SessionHeader, nowMs: number, closes: boolean, principal?: PrincipalName): SessionCheckResult {
+  checkCommand(
+    header: SessionHeader,
+    nowMs: number,
+    closes: boolean,
+    principal?: PrincipalName,
+    reservePercent = 0,
+  ): SessionCheckResult {
     const session = this.find(header);
-    if (session === undefined) return this.checkNewSession(header, nowMs, principal);
+    if (session === undefined) return this.checkNewSession(header, nowMs, principal, reservePercent);
     if (!mayUseOwned(session.owner, principal)) return 'DENIED';
     if (session.isClosed) return 'SESSION_EXPIRED';
     const { sequence } = header;
@@ -193,7 +213,9 @@ export class SessionTable implements ReplicatedTable {
     if (session === undefined) {
       if (verdict !== 'execute' || usesSlot(header)) return undefined;
       session = newSession(header.sessionId, principal, header.createdClusterTimeMs, nowMs);
-      if (epoch !== undefined) session.slotClaim = createSlotClaim(session.id, this.slots.lowestFreeSlot, epoch);
+      // Clients of earlier releases reject a slot of `sessionsMax` or more.
+      if (epoch !== undefined && this.openCount < kvLimits.sessionsMax)
+        session.slotClaim = createSlotClaim(session.id, this.slots.lowestFreeSlot, epoch);
       this.add(session);
       return session;
     }
@@ -326,14 +348,15 @@ export class SessionTable implements ReplicatedTable {
     header: SessionHeader,
     nowMs: number,
     principal: PrincipalName | undefined,
+    reservePercent: number,
   ): SessionCheckResult {
     if (header.sequence !== 1 || usesSlot(header)) return 'SESSION_EXPIRED';
     const ageMs = nowMs - header.createdClusterTimeMs;
     // At exactly the TTL, this same entry may already have removed a session with this id.
     if (ageMs >= kvLimits.sessionTtlMs || ageMs < -kvLimits.sessionAheadMsMax) return 'SESSION_EXPIRED';
-    if (this.openCount >= kvLimits.sessionsMax) return 'SESSION_LIMIT';
+    if (this.openCount >= withReserve(kvLimits.sessionsMax, reservePercent)) return 'SESSION_LIMIT';
     const bytes = this.memoryBytes + sessionOverheadBytes + ownerBytes(principal) + cachedResultBytes;
-    return bytes > kvLimits.sessionTableBytesMax ? 'SESSION_LIMIT' : 'execute';
+    return bytes > withReserve(kvLimits.sessionTableBytesMax, reservePercent) ? 'SESSION_LIMIT' : 'execute';
   }
 
   private acknowledge(session: Session, through: number): void {

@@ -21,7 +21,7 @@ export class SessionSlots<Holder> {
     return slot < this.holders.length ? this.holders[slot] : undefined;
   }
 
-  /** A free slot exists whenever a session may be opened. */
+  /** A free slot exists while fewer than `kvLimits.sessionsMax` sessions are open. */
   get lowestFreeSlot(): number {
     const group = this.fullWordBitmap.findIndex((bits) => bits !== allBits);
     const word = group * wordBits + lowestClearBit(this.fullWordBitmap[group] as number);

@@ -142,6 +142,9 @@ export class Requests {
       return;
     }
     if (result !== undefined) this.options.access.onWriteApplied(write.caller, write.command, result);
+    const { session } = write.command;
+    if (result?.code === 'SESSION_LIMIT' && session.sequence === 1 && !usesSlot(session))
+      this.options.sessionLimiter.onSessionRefused(write.caller, session.sessionId);
     const response = this.buildResponse(write, result);
     if (response !== undefined) write.caller.respond(response);
   }

@@ -60,4 +60,11 @@ export class SessionLimiter {
     this.sessionsByConnection.set(caller, own.add(sessionId));
     if (address !== '') this.sessionCountByAddress.set(address, countByAddress + 1);
   }
+
+  /** Stops counting a session that a full table has refused, so that its client can still open one from the reserve. */
+  onSessionRefused(caller: Caller, sessionId: SessionId): void {
+    if (this.sessionsByConnection.get(caller)?.delete(sessionId) !== true) return;
+    const count = this.sessionCountByAddress.get(caller.address);
+    if (count !== undefined) this.sessionCountByAddress.set(caller.address, count - 1);
+  }
 }

@@ -139,7 +139,7 @@ export class Lifecycle {
 
   /** This node's local status. All callers get it from here. */
   status(): NodeStatus {
-    return buildStatus(this.options, this.currentState);
+    return buildStatus(this.options, this.currentState, this.options.env.clock.wallMs());
   }
 
   /** Opens the data directory and enters the matching state. Calls `opened` once peers may connect. */

@@ -3,11 +3,10 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import type { FormatSupport } from '../../kv/format-level.js';
-import type { LeaseUsage } from '../../kv/tables/lease-capacity.js';
 import type { NodeStatus } from '../../wire/clients/status.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { localVersions } from '../../wire/versions.js';
-import { leaseUsageWarning } from '../resources/lease-usage.js';
+import { tableUsageWarnings } from '../resources/table-usage.js';
 import { findFormatLevel, findBootstrapRecord, findOpenStore, type LifecycleState } from './state.js';
 
 /** The state hash of a node that has no state yet. */
@@ -26,7 +25,7 @@ export interface ProcessInfo {
   readonly otherClusterWarning?: (() => string | undefined) | undefined;
 }
 
-export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatus {
+export function buildStatus(info: ProcessInfo, state: LifecycleState, wallMs: number): NodeStatus {
   const { nodeId, formatSupport, version, pid } = info;
   const opened = findOpenStore(state);
   const stateMachine = opened?.stateMachine;
@@ -47,16 +46,15 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState): NodeStatu
     formatLevelMax: formatSupport.formatLevelMax,
     protocolMax: localVersions.protocolMax,
     difference: describeHashDifference(state) ?? info.otherClusterWarning?.()?.slice(0, fieldLimits.messageLengthMax),
-    trouble: statusWarnings(info, state, stateMachine?.leaseUsage),
+    trouble: statusWarnings(info, state, stateMachine === undefined ? [] : tableUsageWarnings(stateMachine, wallMs)),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };
 }
 
-function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState, leaseUsage: LeaseUsage | undefined): string {
+function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState, tableWarnings: readonly string[]): string {
   const replica = state.kind === 'running' ? state.replica : undefined;
   const own = replica === undefined ? [] : [replica.healthMonitor.warnings, ...replica.availability.warnings];
-  const leases = leaseUsageWarning(leaseUsage);
-  const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? []), leases].filter(
+  const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? []), ...tableWarnings].filter(
     (warning) => warning !== '',
   );
   return all.join('; ').slice(0, fieldLimits.messageLengthMax);

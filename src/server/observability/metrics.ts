@@ -9,7 +9,7 @@ import type { Clock, Millis, TimerHandle, Timers } from '../../base/env.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
 import type { BackupScheduler } from '../backup/scheduler.js';
 import type { ServerNode } from '../node.js';
-import { leaseUsageRatio } from '../resources/lease-usage.js';
+import { usageRatio } from '../resources/table-usage.js';
 import { quotaLevel } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
@@ -419,6 +419,20 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     sourceModule: 'kv',
     read: ({ node }) => node.stateMachine?.tableSize('sessions') ?? 0,
   },
+  kvorum_session_usage_ratio: {
+    type: 'gauge',
+    help: "The largest share in use of a limit on sessions: their number, their bytes, or a user's number. At 1, the writes of new clients fail.",
+    unit: '1',
+    sourceModule: 'kv',
+    read: ({ node }) => usageRatio(node.stateMachine?.sessionUsage),
+  },
+  kvorum_token_usage_ratio: {
+    type: 'gauge',
+    help: "The largest share in use of the limit on tokens, or on a user's logins. At 1, a login fails or ends the oldest one.",
+    unit: '1',
+    sourceModule: 'kv',
+    read: ({ node }) => usageRatio(node.stateMachine?.tokenUsage(Date.now())),
+  },
   kvorum_leases: {
     type: 'gauge',
     help: 'Active leases.',
@@ -431,7 +445,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     help: "The largest share in use of a limit on leases: their number, their bytes with their keys, or a user's number. At 1, writes with a TTL fail.",
     unit: '1',
     sourceModule: 'kv',
-    read: ({ node }) => leaseUsageRatio(node.stateMachine?.leaseUsage),
+    read: ({ node }) => usageRatio(node.stateMachine?.leaseUsage),
   },
   kvorum_clients: {
     type: 'gauge',

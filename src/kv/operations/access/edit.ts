@@ -16,6 +16,7 @@ import {
   type Token,
   type User,
 } from '../../access/model.js';
+import { userLoginsMax } from '../../tables/token-limits.js';
 import type { AccessTable } from '../../tables/access.js';
 
 type EditResult = AccessRejection | undefined;
@@ -87,11 +88,13 @@ export class AccessEdit {
   }
 
   /** Adds a token, and makes space for it by removing expired tokens and the user's oldest login. */
-  addToken(token: Token): EditResult {
+  addToken(token: Token, hasFleetLogins = false): EditResult {
     const { table } = this;
     if (!table.users.has(token.user)) return 'unknownUser';
     if (table.tokens.has(token.id)) return 'tokenExists';
-    const isFull = table.tokens.size >= accessLimits.tokensMax;
+    // The expired logins of other users must not lower this user's limit.
+    const isAtLowLimit = hasFleetLogins && table.countTokens(token.user) >= accessLimits.userLoginsMax;
+    const isFull = table.tokens.size >= accessLimits.tokensMax / (isAtLowLimit ? 2 : 1);
     // A token counts as expired only if both the new token's creation time and the entry's time say so. A
     // single clock that runs ahead therefore removes no valid token.
     const nowMs = Math.min(token.createdMs, this.wallTimeMs);
@@ -99,8 +102,7 @@ export class AccessEdit {
     for (const other of candidates) if (isExpired(other, nowMs)) table.remove('token', other.id);
     if (token.isLogin) {
       const logins = this.listLogins(token.user).filter(({ isSliding }) => isSliding === token.isSliding);
-      const mayGrow = token.isSliding === true && table.tokens.size < accessLimits.tokensMax / 2;
-      const loginsMax = mayGrow ? accessLimits.userSlidingLoginsMax : accessLimits.userLoginsMax;
+      const loginsMax = userLoginsMax(hasFleetLogins || token.isSliding === true, table.tokens.size);
       if (logins.length >= loginsMax) this.revoke([logins.reduce(olderToken)]);
     }
     if (table.tokens.size >= accessLimits.tokensMax) return 'tooManyTokens';
