@@ -68,7 +68,8 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);
-  const limits = resolveLimits(check.checkLimits(given.limits));
+  const givenLimits = check.checkLimits(given.limits);
+  const limits = resolveLimits(givenLimits);
   const endpointsOnly = check.checkBooleanOption(given.endpointsOnly, 'endpointsOnly');
   const token = checkTokenOption(given.token, given.tokenFile);
   const lazy = check.checkBooleanOption(given.lazy, 'lazy');
@@ -88,7 +89,7 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
     hasTokenFile: given.tokenFile !== undefined,
     onDialEnded,
   });
-  const addresses = { endpoints, endpointsOnly, limits };
+  const addresses = { endpoints, endpointsOnly, limits: givenLimits };
   const engine = allowExitOnIdle
     ? new IdleExitEngine(createRealEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
     : new ClientEngine(createRealEnv(network, platform.setTimeout), addresses);

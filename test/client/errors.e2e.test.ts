@@ -113,6 +113,16 @@ describe('an endpoint that is not what it should be', () => {
     expect(await reasonOf(endpoint)).toMatch(/not a kvorum node.*404/);
   });
 
+  test('a node that closes the connection because it is busy', async () => {
+    const server = createServer((socket) =>
+      socket
+        .on('error', () => undefined)
+        .resume()
+        .end(),
+    );
+    expect(await reasonOf(await listen(server))).toMatch(/^closed .*: the node is stopping or too busy/);
+  });
+
   test('a server of another protocol', async () => {
     const server = createServer((socket) => {
       socket.on('error', () => undefined);

@@ -147,6 +147,7 @@ export class FakeWorld {
         this.at(this.nowMs + this.latencyMs(link.address), () => this.dialed(link));
         return link.id;
       },
+      isAccepted: (id) => this.links[id - 1]?.isOpen === true,
       send: (id, message) => {
         const link = this.links[id - 1];
         if (link === undefined || !link.isOpen || !this.takesMessages) return false;

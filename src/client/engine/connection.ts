@@ -19,6 +19,7 @@ import {
 import { parseMismatchCloseReason, localVersions } from '../../wire/versions.js';
 import { ClusterTime } from './cluster-time.js';
 import type { EngineContext, LinkOwner } from './context.js';
+import { DialPolicy } from './dial-policy.js';
 import type { LinkId } from './env.js';
 import { LivenessMonitor } from './liveness.js';
 import { Outbox } from './outbox.js';
@@ -62,6 +63,8 @@ export interface ConnectionEvents {
   onNodeUnresponsive(connection: Connection): void;
   /** No responsive leader is connected, so any node's leader notice is needed. */
   readonly isLeaderMissing: boolean;
+  /** The client works without the nodes that are not connected. */
+  readonly hasEnoughNodes: boolean;
   /** Requests that are not completed. */
   readonly pendingCount: number;
 }
@@ -121,6 +124,10 @@ export class Connection implements LinkOwner, RequestConnection {
   private openedAtMs = 0;
   private readyAtMs = 0;
   private failureCount = 0;
+  private readonly dialPolicy: DialPolicy;
+  /** Until this time, the node is dialed only if the client needs it. */
+  private spareUntilMs = -Infinity;
+  private isDialAwaited = false;
   private readonly dialTimer: Timer;
 
   constructor(context: EngineContext, address: string, events: ConnectionEvents) {
@@ -151,6 +158,7 @@ export class Connection implements LinkOwner, RequestConnection {
       },
     });
     this.liveness = this.createLiveness();
+    this.dialPolicy = new DialPolicy(context.limits, context.givenLimits);
     this.dialTimer = new Timer(context.timerQueue, () => this.onDialTimer());
   }
 
@@ -187,9 +195,21 @@ export class Connection implements LinkOwner, RequestConnection {
   dial(): void {
     if (this.state !== 'down' && this.state !== 'parked') return;
     this.state = 'dialing';
+    this.isDialAwaited = false;
     this.openedAtMs = this.context.env.clock.nowMs();
     this.dialTimer.set(this.openedAtMs + this.context.limits.dialTimeoutMs);
     this.link = this.context.openLink(this.address, this);
+  }
+
+  /** Dials for a request that names this node. The request waits for the result, so the dial gets no extra time. */
+  dialForRequest(): void {
+    this.dial();
+    this.isDialAwaited = true;
+  }
+
+  /** Returns to the ordinary back-off. */
+  markNeeded(): void {
+    this.spareUntilMs = -Infinity;
   }
 
   /** Closes permanently, without reporting the outstanding requests. */
@@ -454,6 +474,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.state = 'ready';
     this.readyAtMs = nowMs;
+    this.dialPolicy.onReady();
     this.lastError = undefined;
     this.dialTimer.clear();
     this.liveness.startMonitoring(nowMs);
@@ -511,8 +532,9 @@ export class Connection implements LinkOwner, RequestConnection {
     this.lastError = error;
     this.failedAtMs = nowMs;
     this.failureCount = wasStable ? 0 : this.failureCount + 1;
-    const { reconnectMsMin, reconnectMsMax } = this.context.limits;
-    this.dialTimer.set(nowMs + this.context.jitteredBackoffMs(this.failureCount, reconnectMsMin, reconnectMsMax));
+    const backoffMs = this.scheduleRedial(nowMs);
+    const stretch = this.dialPolicy.onFailure(nowMs);
+    this.spareUntilMs = stretch > 1 ? nowMs + stretch * backoffMs : -Infinity;
     this.events.onConnectionLost(this, requests);
     const message = `the stream's connection to ${this.address} is lost: ${error.message}`;
     this.streams.endAll(new KvorumError('UNAVAILABLE', message, { cause: error }));
@@ -530,9 +552,29 @@ export class Connection implements LinkOwner, RequestConnection {
     this.isRelaying = false;
   }
 
+  /** Returns the back-off. */
+  private scheduleRedial(nowMs: number): number {
+    const { reconnectMsMin, reconnectMsMax } = this.context.limits;
+    const backoffMs = this.context.jitteredBackoffMs(this.failureCount, reconnectMsMin, reconnectMsMax);
+    this.dialTimer.set(nowMs + backoffMs);
+    return backoffMs;
+  }
+
+  /** The timer keeps its ordinary pace during a longer wait, so that a new need for the node ends that wait in time. */
   private onDialTimer(): void {
-    const { dialTimeoutMs: timeoutMs } = this.context.limits;
-    if (this.state === 'down') this.dial();
-    else this.fail(new KvorumError('UNAVAILABLE', `no response within ${timeoutMs} ms`, { details: { timeoutMs } }));
+    const nowMs = this.context.env.clock.nowMs();
+    if (this.state !== 'down') this.onDialOverdue(nowMs);
+    else if (nowMs < this.spareUntilMs && this.events.hasEnoughNodes) this.scheduleRedial(nowMs);
+    else this.dial();
+  }
+
+  private onDialOverdue(nowMs: number): void {
+    const { env, limits } = this.context;
+    const isAccepted = this.link !== undefined && env.network.isAccepted?.(this.link) === true;
+    const timeoutMs = isAccepted && !this.isDialAwaited ? this.dialPolicy.acceptedDialTimeoutMs : limits.dialTimeoutMs;
+    const endMs = this.openedAtMs + timeoutMs;
+    if (nowMs < endMs) return this.dialTimer.set(Math.min(endMs, nowMs + limits.dialTimeoutMs));
+    if (isAccepted) this.dialPolicy.onSlowDial();
+    this.fail(new KvorumError('UNAVAILABLE', `no response within ${timeoutMs} ms`, { details: { timeoutMs } }));
   }
 }

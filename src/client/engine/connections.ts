@@ -105,6 +105,16 @@ export class Connections {
     return this.leaderConnection === undefined || this.leaderConnection.isSuspect;
   }
 
+  /** Whether the leader is connected directly, and also a node that can name its successor. */
+  get hasEnoughNodes(): boolean {
+    if (this.isLeaderMissing || this.isLeaderViaRelay) return false;
+    return (
+      [...this.all].filter(
+        ({ state, isSuspect, leaderId }) => state === 'ready' && !isSuspect && leaderId === this.leaderId,
+      ).length > 1
+    );
+  }
+
   get all(): Iterable<Connection> {
     return this.connectionsByAddress.values();
   }
@@ -196,6 +206,7 @@ export class Connections {
     let best: Connection | undefined;
     let isConnected = false;
     for (const connection of this.connectionsByAddress.values()) {
+      if (request.nodeId !== undefined && this.reachesNode(connection, request.nodeId)) connection.markNeeded();
       if (connection.state !== 'ready' || (readFrom === 'leaderOnly' && connection !== leader)) continue;
       if (request.nodeId !== undefined && connection.nodeId !== request.nodeId) continue;
       isConnected = true;

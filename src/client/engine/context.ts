@@ -7,7 +7,7 @@ import { Prng } from '../../base/prng.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ServerHello } from '../../wire/clients/responses.js';
 import type { ClientEnv, LinkId } from './env.js';
-import type { ClientLimits } from './limits.js';
+import { resolveLimits, type ClientLimits } from './limits.js';
 import { TimerQueue } from './timer-queue.js';
 
 /** Receives the events of a link that it opened. */
@@ -21,6 +21,8 @@ export interface LinkOwner {
 export class EngineContext {
   readonly env: ClientEnv;
   readonly limits: ClientLimits;
+  /** The limits that the program has set. */
+  readonly givenLimits: Partial<ClientLimits>;
   readonly timerQueue: TimerQueue;
   /** Links that were opened and have not been closed, by either side. */
   readonly ownersByLink = new Map<LinkId, LinkOwner>();
@@ -30,9 +32,10 @@ export class EngineContext {
   private readonly random: Prng;
   private lastRequestId = 0;
 
-  constructor(env: ClientEnv, limits: ClientLimits) {
+  constructor(env: ClientEnv, givenLimits: Partial<ClientLimits> = {}) {
     this.env = env;
-    this.limits = limits;
+    this.limits = resolveLimits(givenLimits);
+    this.givenLimits = { ...givenLimits };
     this.timerQueue = new TimerQueue(env.clock, env.timers);
     const seed = env.entropy.bytes(4);
     this.random = new Prng(new DataView(seed.buffer, seed.byteOffset, 4).getUint32(0));

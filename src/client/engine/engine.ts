@@ -27,7 +27,7 @@ import {
   isFinalRejection,
   pendingLimitError,
 } from './failures.js';
-import { resolveLimits, type ClientLimits } from './limits.js';
+import type { ClientLimits } from './limits.js';
 import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
@@ -46,7 +46,7 @@ import { findTransactionLimitError } from './transaction-limits.js';
 import { errorFromResponse, retryActionFor, isSessionRejection, wasExecuted } from './retry-policy.js';
 
 export interface EngineOptions extends DialOptions {
-  readonly limits?: Partial<ClientLimits>;
+  readonly limits?: Partial<ClientLimits> | undefined;
 }
 
 /** What a client submits its requests to: its engine, or a wrapper that attributes them to one of the engine's callers. */
@@ -80,7 +80,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   /** Throws INVALID_ARGUMENT for a limit out of its bounds. Nothing is dialed before `start`. */
   constructor(env: ClientEnv, options: EngineOptions) {
-    this.context = new EngineContext(env, resolveLimits(options.limits));
+    this.context = new EngineContext(env, options.limits);
     const { limits, ownersByLink } = this.context;
     this.requestDeadlines = new TimerQueue(env.clock, env.timers);
     this.sessions = new Sessions(() => this.createSessionId(), limits.sessionIdleMs);
@@ -373,7 +373,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
         const message = `${endpoint} is neither an endpoint of this client nor a member of the cluster`;
         return new KvorumError('INVALID_ARGUMENT', message);
       }
-      if (this.phase === 'running') connection.dial();
+      if (this.phase === 'running') connection.dialForRequest();
     }
     return undefined;
   }
@@ -422,6 +422,10 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   get isLeaderMissing(): boolean {
     return this.connections.isLeaderMissing;
+  }
+
+  get hasEnoughNodes(): boolean {
+    return this.connections.hasEnoughNodes;
   }
 
   onHello(connection: Connection, hello: ServerHello): KvorumError | 'duplicate' | undefined {

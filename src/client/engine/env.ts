@@ -15,6 +15,8 @@ export interface ClientNetwork {
   readonly principal?: string | undefined;
   /** Starts dialing `host:port`; `onOpen` or `onClosed` follows. The id is never reused in this process. */
   open(address: string): LinkId;
+  /** Whether the TCP connection of a dial is established, although its handshake may not be complete. */
+  isAccepted?(link: LinkId): boolean;
   /**
    * Sends one message; false when the link is gone, not open, or its buffer is full, and nothing was sent.
    */

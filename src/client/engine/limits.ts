@@ -59,7 +59,10 @@ export interface ClientLimits {
   readonly requestsMax: number;
   /** Bytes of keys and values in those requests. More are rejected with OVERLOADED. Default 268,435,456. */
   readonly requestBytesMax: number;
-  /** From the start of a dial to the node's hello. Default 3,000. */
+  /**
+   * From the start of a dial to the node's hello. Default 3,000, growing to 10,000 for a node that accepts connections
+   * but responds slowly. A value that you set does not grow.
+   */
   readonly dialTimeoutMs: number;
   /** A connection with outstanding requests is pinged after this much silence. Default 2,000. */
   readonly pingAfterMs: number;
@@ -72,7 +75,10 @@ export interface ClientLimits {
   readonly idlePingMs: number;
   /** Shortest back-off before a node is dialed again; it grows with each failure. Default 20. */
   readonly reconnectMsMin: number;
-  /** Longest such back-off, full jitter between the two. At least `reconnectMsMin`. Default 1,000. */
+  /**
+   * Longest such back-off, full jitter between the two. At least `reconnectMsMin`. Default 1,000, growing to 15,000
+   * while the leader and another node are connected. A value that you set does not grow.
+   */
   readonly reconnectMsMax: number;
   /** Shortest back-off before a rejected request is retried; it grows with each rejection. Default 5. */
   readonly retryMsMin: number;

@@ -53,6 +53,11 @@ export class TlsDial {
     });
   }
 
+  /** Whether the TCP connection was established. */
+  get isConnected(): boolean {
+    return this.#isConnected;
+  }
+
   /**
    * Ends the attempt. `isOpen`: the node had accepted the connection. Returns whether the next one may use
    * different credentials.
@@ -167,7 +172,7 @@ function handshakeError(error: Error, peerCertificate: X509Certificate | undefin
 /** Describes a TLS error; `undefined` for other errors. Alerts may arrive after the handshake. */
 export function describeTlsError({ message }: Error): string | undefined {
   if (message.startsWith('Client network socket disconnected')) {
-    return 'closed the connection during the TLS handshake: either the node runs without TLS, or it is not a kvorum node';
+    return 'closed the connection during the TLS handshake: the node is too busy for new connections, is stopping, or runs without TLS';
   }
   const reason = /SSL routines:[^:]*:([^:]+)/.exec(message)?.[1];
   if (reason === undefined) return undefined;

@@ -56,6 +56,7 @@ export class WebSocketClient implements ClientNetwork {
   /** Every socket that has not ended, also those whose link is closed already. */
   private readonly liveSockets = new Set<WebSocket>();
   private readonly drainCallbacks: (() => void)[] = [];
+  private readonly dialsBySocket = new WeakMap<WebSocket, { readonly isConnected: boolean }>();
 
   constructor(options: WebSocketClientOptions) {
     this.options = options;
@@ -79,6 +80,7 @@ export class WebSocketClient implements ClientNetwork {
     const { credentials, keepsProcessAlive, token } = this.options;
     const dial = credentials === undefined ? undefined : new TlsDial(credentials, keepsProcessAlive);
     const masks = new FrameMasks(randomFillSync);
+    const plainDial = { isConnected: false };
     let socket: WebSocket;
     try {
       socket = new WebSocket(`${dial === undefined ? 'ws' : 'wss'}://${address}/client`, {
@@ -87,7 +89,10 @@ export class WebSocketClient implements ClientNetwork {
         maxPayload: wireLimits.messageBytesMax,
         followRedirects: false,
         generateMask: masks.generate,
-        finishRequest: (request: UpgradeRequest) => sendUpgradeRequest(request, keepsProcessAlive, token),
+        finishRequest: (request: UpgradeRequest) => {
+          request.once('socket', (tcp) => tcp.once('connect', () => (plainDial.isConnected = true)));
+          sendUpgradeRequest(request, keepsProcessAlive, token);
+        },
         // This bypasses the agent and its TLS session cache. The types of ws declare a different signature.
         ...(dial === undefined ? {} : { createConnection: dial.open.bind(dial) as never }),
       } as WebSocket.ClientOptions);
@@ -108,8 +113,14 @@ export class WebSocketClient implements ClientNetwork {
     });
     this.sockets.set(link, socket);
     this.liveSockets.add(socket);
+    this.dialsBySocket.set(socket, dial ?? plainDial);
     this.attachSocketListeners(link, address, socket, dial);
     return link;
+  }
+
+  isAccepted(link: LinkId): boolean {
+    const socket = this.sockets.get(link);
+    return socket !== undefined && this.dialsBySocket.get(socket)?.isConnected === true;
   }
 
   send(link: LinkId, message: Uint8Array): boolean {
@@ -249,6 +260,6 @@ function describeDialError(error: NodeJS.ErrnoException, isSecure: boolean): str
   if (isHandshake) return `not a kvorum node: it did not complete a WebSocket handshake (${description})`;
   if (description !== 'socket hang up') return description;
   // A TLS server silently closes a plaintext connection.
-  const other = isSecure ? 'one' : 'a node that requires TLS (wss://), or a node';
-  return `closed the connection before the handshake: not a kvorum node, or ${other} that is stopping`;
+  const other = isSecure ? '' : ', or it is a node that requires TLS (wss://)';
+  return `closed the connection before the handshake: the node is stopping or too busy for new connections${other}`;
 }

@@ -182,7 +182,8 @@ export class TestCluster implements AsyncDisposable {
     const taken = [...this.nodes, ...this.#clientByName.keys()];
     const name = check.chooseClientName(options, taken, this.#clientByName.size);
     const timeoutMs = checkTimeout(options.timeoutMs, defaultCallTimeoutMs);
-    const limits = resolveLimits(options.limits);
+    const { limits } = options;
+    resolveLimits(limits);
     const ordinal = firstClientOrdinal + this.#clientByName.size;
     if (options.token !== undefined) network.tokenByHost.set(name, options.token);
     const { env, process } = createClientProcess(
