@@ -8,6 +8,8 @@ import type { Millis } from '../base/env.js';
 export const acceptPhaseMsMax: Millis = 10;
 
 export class AcceptPriority {
+  /** The number of phases that left connections in the kernel's queue, less the number of those that emptied it. */
+  pressure = 0;
   /** The work that waits for the end of the accept phase, in order. It is `undefined` outside such a phase. */
   private heldCallbacks: (() => void)[] | undefined;
   private hasNewConnection = false;
@@ -39,6 +41,7 @@ export class AcceptPriority {
       setImmediate(() => this.continuePhase(startMs));
       return;
     }
+    this.pressure += this.hasNewConnection ? 1 : -1;
     const { heldCallbacks = [] } = this;
     this.heldCallbacks = undefined;
     this.nextPhaseAtMs = nowMs + Math.min(nowMs - startMs, acceptPhaseMsMax);

@@ -7,7 +7,9 @@ import { acceptPriority } from './accept-priority.js';
 import type { TransportEvent } from './events.js';
 
 /** With Node's default of 511, part of a fleet that connects at once would wait for TCP to retry. */
-const listenBacklog = 4_096;
+export const listenBacklog = 4_096;
+/** Even a slow node accepts this many connections long before their clients give up. */
+const stormBacklog = 64;
 
 export interface BindOptions {
   readonly host: string;
@@ -31,6 +33,15 @@ export function listenOn(server: Server, { host, port, report }: BindOptions): P
       resolve({ port: bound.port });
     });
   });
+}
+
+/**
+ * Shortens the kernel's accept queue for a reconnect storm, or restores it. Queued connections stay. Node has no public
+ * way to repeat listen(2), so this does nothing on a runtime without the handle, or after the server has closed.
+ */
+export function resizeAcceptQueue(server: Server, isStorm: boolean): void {
+  const { _handle: handle } = server as { _handle?: { listen?: (backlog: number) => number } | null };
+  handle?.listen?.(isStorm ? stormBacklog : listenBacklog);
 }
 
 /** Debian and Ubuntu map a machine's own name to 127.0.1.1 in /etc/hosts. */

@@ -28,6 +28,15 @@ export type TransportEvent =
       readonly bytesMax: number;
       readonly closed: number;
     }
+  /** Clients give up their dials faster than the node admits them, so it now accepts fewer connections. */
+  | { readonly kind: 'reconnectStorm'; readonly abandoned: number }
+  | {
+      readonly kind: 'reconnectStormEnded';
+      readonly durationMs: number;
+      readonly abandoned: number;
+      readonly served: number;
+      readonly isFlood: boolean;
+    }
   /** An inbound connection presented an unacceptable certificate, or none. */
   | { readonly kind: 'certificateRefused'; readonly address: string; readonly reason: string }
   /** Connections were closed because their certificates are no longer trusted. */

@@ -9,6 +9,7 @@
 
 import type { Socket } from 'node:net';
 import { toOrigin } from './admission.js';
+import { listenBacklog } from './bind.js';
 
 export interface HandshakeQueueOptions {
   readonly startHandshake: (socket: Socket) => void;
@@ -36,6 +37,8 @@ const pauseExtensionMsMax = 20;
  * handshake stops counting as running.
  */
 const handshakeSlotTimeoutMs = 100;
+/** During a reconnect storm, at least this many start together, so that accepting takes the smaller part of the time. */
+const stormStartsMin = 8;
 
 export class HandshakeQueue {
   private readonly options: HandshakeQueueOptions;
@@ -49,6 +52,9 @@ export class HandshakeQueue {
   private isPausing = false;
   private hasNewConnection = false;
   private servedMemberLast = false;
+  private isStorm = false;
+  /** How many connections from before the storm may still be in the kernel's queue. Their clients have probably left. */
+  private staleConnectionsMax = 0;
 
   constructor(options: HandshakeQueueOptions) {
     this.options = options;
@@ -57,14 +63,23 @@ export class HandshakeQueue {
   /** Notes that a connection was accepted, so more may be in the accept queue. */
   onConnectionAccepted(): void {
     this.hasNewConnection = true;
+    if (this.staleConnectionsMax > 0) this.staleConnectionsMax--;
+  }
+
+  /** During a reconnect storm the kernel's queue is short, so handshakes no longer wait for it to be empty. */
+  setStorm(isStorm: boolean): void {
+    this.isStorm = isStorm;
+    this.staleConnectionsMax = listenBacklog;
   }
 
   /** Queues a connection for its handshake. The caller must call `onHandshakeEnded` when it closes. */
-  accept(socket: Socket): void {
+  accept(socket: Socket, claimsToBeMember = false): void {
     const { address } = toOrigin(socket.remoteAddress);
     this.unfinishedSockets.set(socket, address);
     this.unfinishedCountByAddress.set(address, this.countUnfinishedFrom(socket) + 1);
-    const waiting = this.options.isFromMember(socket) ? this.memberQueue : this.nonMemberQueue;
+    // After a restart, no member is connected yet.
+    const isMember = this.options.isFromMember(socket) || (this.isStorm && claimsToBeMember);
+    const waiting = isMember ? this.memberQueue : this.nonMemberQueue;
     waiting.add(socket);
     this.startHandshakes();
   }
@@ -117,13 +132,15 @@ export class HandshakeQueue {
   }
 
   private endPause(latestMs: number, startCount: number): void {
-    if (this.hasNewConnection && performance.now() < latestMs) {
+    if (!this.hasNewConnection) this.staleConnectionsMax = 0;
+    const prefersHandshakes = this.isStorm && this.staleConnectionsMax === 0;
+    if (!prefersHandshakes && this.hasNewConnection && performance.now() < latestMs) {
       this.hasNewConnection = false;
       setImmediate(() => this.endPause(latestMs, startCount));
       return;
     }
     this.isPausing = false;
-    this.startHandshakes(startCount);
+    this.startHandshakes(prefersHandshakes ? Math.max(stormStartsMin, startCount) : startCount);
   }
 
   private selectNextSocket(): Socket | undefined {

@@ -10,16 +10,20 @@ import { WebSocketServer, type ServerOptions as WebSocketServerOptions } from 'w
 import type { Identity, ConnectionSlotUsage } from '../base/env.js';
 import { KvorumError } from '../base/errors.js';
 import { parseBearerToken } from '../base/http.js';
+import { isNodeRuntime } from '../base/platform.js';
 import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, formatLoopbackPorts } from '../wire/masking.js';
+import { acceptPriority } from './accept-priority.js';
 import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
 import { ConnectionDrain } from './drain.js';
 import { HttpDispatcher, requestPath, rejectConnection, type HttpRoutes } from './http.js';
+import { InputSlicer } from './input-slicer.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
-import { listenOn, type BindOptions } from './bind.js';
+import { listenOn, resizeAcceptQueue, type BindOptions } from './bind.js';
 import { ProtocolSwitch } from './protocol-switch.js';
+import { ReconnectStorm } from './reconnect-storm.js';
 import { RequestBudget } from './request-budget.js';
 import { detachListener, SecureServer } from './secure-server.js';
 import type { TlsAuthenticator } from './tls-policy.js';
@@ -63,6 +67,10 @@ export class Listener {
   private readonly webSocketServer: WebSocketServer;
   private readonly admission: Admission<Socket>;
   private readonly connectionDrain: ConnectionDrain;
+  private readonly inputSlicer = new InputSlicer();
+  private readonly storm: ReconnectStorm;
+  /** The TCP sockets that have sent neither a hello nor a request. */
+  private readonly unservedSockets = new WeakSet<Socket>();
 
   constructor(options: ListenerOptions) {
     this.options = options;
@@ -102,6 +110,7 @@ export class Listener {
     }
     this.server = this.secureServer?.server ?? this.createPlainServer(http);
     this.admission = new Admission(limits);
+    this.storm = this.createStormDetector();
     this.apiMounts = new ApiMounts({
       limits,
       report,
@@ -138,6 +147,7 @@ export class Listener {
     const take = (request: IncomingMessage, response: ServerResponse): void => {
       const socket = this.getTcpSocket(request.socket);
       this.admission.markActive(socket);
+      this.markServed(socket);
       this.connectionDrain.onRequestOrClose(socket);
       http.dispatch(request, response);
     };
@@ -160,17 +170,21 @@ export class Listener {
    * Returns the error if no slot is free.
    */
   admit(socket: Socket, kind: SlotKind, usage?: () => ConnectionSlotUsage): KvorumError | undefined {
+    this.markServed(this.getTcpSocket(socket));
     let reason = this.admission.admit(this.getTcpSocket(socket), kind, usage);
     const evicted = reason === undefined ? undefined : this.admission.evictClient(toOrigin(socket.remoteAddress));
     if (evicted !== undefined) {
       evicted.destroy();
       reason = this.admission.admit(this.getTcpSocket(socket), kind, usage);
     }
+    if (reason === undefined && kind === 'client' && isNodeRuntime) this.inputSlicer.attach(socket);
     return reason === undefined ? undefined : clientLimitError(reason, this.options.limits, socket);
   }
 
   /** Frees the slot of a closing socket. It can then be evicted like an unauthenticated one. */
   release(socket: Socket): void {
+    // The node has refused the hello, for example because it is still starting.
+    this.unservedSockets.delete(this.getTcpSocket(socket));
     this.admission.release(this.getTcpSocket(socket))?.destroy();
   }
 
@@ -194,6 +208,7 @@ export class Listener {
 
   /** Stops accepting, and resolves when every connection is closed. The owner must close the links. */
   async close(): Promise<void> {
+    this.storm.stop();
     this.apiMounts.abortAll();
     this.protocolSwitch.closeUndecided();
     // The only possible error is that a server was not listening.
@@ -216,6 +231,21 @@ export class Listener {
   /** Call this after the TLS policy in `authenticator` has changed. */
   applyTlsPolicy(): void {
     this.secureServer?.applyTlsPolicy();
+  }
+
+  private createStormDetector(): ReconnectStorm {
+    return new ReconnectStorm({
+      report: this.options.report,
+      readAcceptPressure: () => acceptPriority.pressure,
+      onChange: (isActive) => {
+        for (const server of [this.server, ...this.extraServers]) resizeAcceptQueue(server, isActive);
+        this.secureServer?.handshakeQueue.setStorm(isActive);
+      },
+    });
+  }
+
+  private markServed(tcpSocket: Socket): void {
+    if (this.unservedSockets.delete(tcpSocket)) this.storm.onServed();
   }
 
   private createPlainServer(options: ServerOptions): Server {
@@ -259,11 +289,15 @@ export class Listener {
 
   private accept(socket: Socket): void {
     this.connectionDrain.onAccepted(socket);
+    const origin = toOrigin(socket.remoteAddress);
+    this.unservedSockets.add(socket);
     socket.once('close', () => {
+      // A TCP health check sends nothing.
+      if (this.unservedSockets.has(socket) && socket.bytesRead > 0) this.storm.onAbandoned(origin.address);
       this.admission.remove(socket);
       this.connectionDrain.onRequestOrClose(socket);
     });
-    this.admission.accept(socket, toOrigin(socket.remoteAddress))?.destroy();
+    this.admission.accept(socket, origin)?.destroy();
   }
 }
 

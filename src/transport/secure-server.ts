@@ -12,7 +12,7 @@ import type { TransportEvent } from './events.js';
 import { HandshakeQueue } from './handshakes.js';
 import { rejectConnection } from './http.js';
 import type { TransportLimits } from './limits.js';
-import type { VerifiedPeer, TlsAuthenticator } from './tls-policy.js';
+import { alpnProtocols, type VerifiedPeer, type TlsAuthenticator } from './tls-policy.js';
 
 export interface SecureServerOptions {
   readonly http: ServerOptions;
@@ -46,7 +46,7 @@ const handshakeCheckCount = 5;
 export class SecureServer {
   readonly server: Server;
   private readonly options: SecureServerOptions;
-  private readonly handshakeQueue: HandshakeQueue;
+  readonly handshakeQueue: HandshakeQueue;
   /** Accepted sockets that have not finished the handshake. */
   private readonly handshakingSockets = new Map<string, Socket>();
   /**
@@ -135,7 +135,7 @@ export class SecureServer {
       if (bytes[0] !== tlsHandshakeRecordType)
         return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
       this.firstBytes.set(socket, bytes);
-      this.handshakeQueue.accept(socket.once('end', destroyOnEnd));
+      this.handshakeQueue.accept(socket.once('end', destroyOnEnd), bytes.includes(alpnProtocols.member));
     });
   }
 

@@ -40,7 +40,7 @@ export interface VerifiedPeer {
   readonly identity: Identity | undefined;
 }
 
-const alpnProtocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<SlotKind, string>;
+export const alpnProtocols = { member: 'kvorum-raft', client: 'http/1.1' } as const satisfies Record<SlotKind, string>;
 const memberTlsVersion = 'TLSv1.3';
 const untrustedCaMessage = 'its CA is not trusted any more';
 

@@ -83,3 +83,20 @@ test('after a long tick, the handshakes that it has delayed start together', () 
   now.mockRestore();
   expect(begun).toHaveLength(11);
 });
+
+test('in a reconnect storm, handshakes wait only for the old accept queue, and a new member goes first', () => {
+  const { begun, handshakes, from } = flood();
+  const due: (() => void)[] = [];
+  vi.stubGlobal('setImmediate', (run: () => void) => due.push(run));
+  handshakes.setStorm(true);
+  const member = from('10.0.0.2');
+  handshakes.accept(from('10.0.1.0'));
+  handshakes.accept(member, true);
+  for (let i = 1; i < 100; i++) handshakes.accept(from(`10.0.1.${i}`));
+  handshakes.onConnectionAccepted();
+  vi.advanceTimersByTime(3);
+  expect(begun).toHaveLength(1);
+  for (let i = 0; i < 4_096; i++) handshakes.onConnectionAccepted();
+  for (const run of due.splice(0)) run();
+  expect([begun.length, begun.indexOf(member)]).toEqual([9, 1]);
+});

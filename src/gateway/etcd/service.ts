@@ -30,6 +30,9 @@ export interface CallOptions {
   readonly acceptsChunks?: boolean | undefined;
 }
 
+/** Shared, because a default reason captures a stack trace, and thousands of calls may end together. */
+const cancelReason = new Error('the call was cancelled');
+
 /** One call in progress. Its transport cancels it when the client is gone or the response has ended. */
 export class EtcdCall {
   /** Replaced by the token's user before the handler runs. */
@@ -63,13 +66,13 @@ export class EtcdCall {
   /** Aborted when the call is cancelled. It is created on first use, because most calls do not need it. */
   get signal(): AbortSignal {
     this.controller ??= new AbortController();
-    if (this.isCancelled) this.controller.abort();
+    if (this.isCancelled) this.controller.abort(cancelReason);
     return this.controller.signal;
   }
 
   cancel(): void {
     this.isCancelled = true;
-    this.controller?.abort();
+    this.controller?.abort(cancelReason);
   }
 }
 

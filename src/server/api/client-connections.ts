@@ -94,6 +94,9 @@ const idleAfterMs = 10_000;
  */
 const streamBacklogBytes = 2 * linkBacklogBytes;
 
+/** Each costs a write to a socket, and a leader change has a notice for every client. */
+export const flushedClientsPerTickMax = 1_024;
+
 /** One connection, as a `Caller`. Responses to a closed connection are dropped. */
 class ClientConnection implements StreamCaller {
   /** If the client presents a token, the token's principal replaces this one during the handshake. */
@@ -156,7 +159,8 @@ export class ClientConnections {
   private readonly options: ClientConnectionsOptions;
   private readonly clientsByLink = new Map<LinkId, ClientConnection>();
   private readonly scheduler: RequestScheduler<ClientConnection>;
-  private clientsToFlush: ClientConnection[] = [];
+  private readonly clientsToFlush: ClientConnection[] = [];
+  private isFlushPaused = false;
   /**
    * Eviction candidates, found while the node was at its connection limit. The last element is evicted first.
    */
@@ -248,10 +252,15 @@ export class ClientConnections {
   /** Sends the queued frames, packed into messages near the target size. */
   flush(): void {
     this.scheduler.onTickEnded();
-    if (this.clientsToFlush.length === 0) return;
-    const clients = this.clientsToFlush;
-    this.clientsToFlush = [];
-    for (const client of clients) this.flushClient(client);
+    if (this.clientsToFlush.length === 0 || this.isFlushPaused) return;
+    if (this.clientsToFlush.length > flushedClientsPerTickMax) {
+      this.isFlushPaused = true;
+      this.options.timers.defer(() => {
+        this.isFlushPaused = false;
+        this.options.scheduleFlush();
+      });
+    }
+    for (const client of this.clientsToFlush.splice(0, flushedClientsPerTickMax)) this.flushClient(client);
   }
 
   closeAll(reason: string): void {
@@ -445,6 +454,7 @@ export class ClientConnections {
    * Sends stream frames immediately. The link has space for them, and queued responses were flushed first.
    */
   send(client: ClientConnection, frames: readonly (StreamData | StreamEnd)[]): void {
+    if (this.isFlushPaused) this.flushClient(client);
     if (client.isGone || this.sendStreamFrames(client.link, frames)) return;
     this.disconnect(client, 'OVERLOADED', 'the send buffer is too full for a stream frame');
   }

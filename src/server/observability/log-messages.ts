@@ -534,6 +534,16 @@ const logMessages = {
       `connections buffered ${heldBytes} bytes, over limits.bufferedBytesMax (${bytesMax}): closed the ${closed} with the largest buffers`,
     isUnauthenticated: true,
   },
+  reconnectStorm: {
+    level: 'warn',
+    text: ({ abandoned }) =>
+      `more clients are connecting than this node can admit (${abandoned} connections were just closed unused); it accepts fewer at a time until they are in, and more CPU would shorten that`,
+  },
+  reconnectStormEnded: {
+    level: 'info',
+    text: ({ durationMs, served, abandoned }) =>
+      `accepting connections at the full rate again after ${durationMs} ms, in which ${served} were served and ${abandoned} were closed unused`,
+  },
   httpServerFailed: { level: 'error', text: () => 'HTTP server failed' },
   drainTimedOut: {
     level: 'warn',

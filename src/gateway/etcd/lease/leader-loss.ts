@@ -2,6 +2,7 @@
 // by then, so the node is probably cut off, and its clients still have time to renew their leases on another one.
 
 import type { TimerHandle } from '../../../base/env.js';
+import { drainedPerTickMax } from '../../context.js';
 import type { EtcdContext } from '../context.js';
 
 const checksPerElectionTimeout = 10;
@@ -17,6 +18,10 @@ export class LeaderLossMonitor {
 
   /** Calls back once, and at once if the leader is already lost. Returns a function that cancels this. */
   onLoss(callback: () => void): () => void {
+    if (this.isLeaderLost()) {
+      callback();
+      return () => undefined;
+    }
     this.callbacks.add(callback);
     this.check();
     return () => {
@@ -27,14 +32,20 @@ export class LeaderLossMonitor {
     };
   }
 
+  private isLeaderLost(): boolean {
+    const { backend, settings } = this.context;
+    return (backend.cluster()?.leaderlessMs ?? Infinity) >= settings.electionTimeoutMs;
+  }
+
   private check(): void {
     const { backend, settings } = this.context;
-    if ((backend.cluster()?.leaderlessMs ?? Infinity) >= settings.electionTimeoutMs) {
-      for (const callback of this.callbacks) callback();
-      this.callbacks.clear();
-      return;
+    const isLost = this.isLeaderLost();
+    for (const callback of isLost ? [...this.callbacks].slice(0, drainedPerTickMax) : []) {
+      this.callbacks.delete(callback);
+      callback();
     }
-    this.timer ??= backend.env.timers.set(settings.electionTimeoutMs / checksPerElectionTimeout, () => {
+    if (this.callbacks.size === 0) return;
+    this.timer ??= backend.env.timers.set(isLost ? 1 : settings.electionTimeoutMs / checksPerElectionTimeout, () => {
       this.timer = undefined;
       if (this.callbacks.size > 0) this.check();
     });

@@ -1,0 +1,73 @@
+// Many real connections that arrive or leave at once.
+
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { afterEach, expect, test } from 'vitest';
+import { disconnectCost, inputCostPerTickMax } from '../../src/transport/input-slicer.js';
+import { stormAbandonedMin } from '../../src/transport/reconnect-storm.js';
+import { PerTickCounter } from '../gateway/etcd/per-tick-counter.js';
+import { until } from '../waiting.js';
+import { startNode, stopAll } from './harness.js';
+
+const sockets: Socket[] = [];
+afterEach(async () => {
+  for (const socket of sockets.splice(0)) socket.destroy();
+  await stopAll();
+});
+
+function dial(port: number, length: number, request: string): Socket[] {
+  const crowd = Array.from({ length }, () => connect(port, '127.0.0.1').on('error', () => undefined));
+  for (const socket of crowd) socket.write(request);
+  sockets.push(...crowd);
+  return crowd;
+}
+
+/** Dials 100 times while the node cannot accept, and waits for all responses. Returns how many the kernel had queued. */
+async function measureAcceptQueue(port: number): Promise<number> {
+  const crowd = dial(port, 100, 'GET / HTTP/1.1\r\nhost: node\r\n\r\n');
+  await new Promise((resolve) => process.nextTick(resolve));
+  const row = new RegExp(`:0*${port.toString(16)} 0+:0+ 0A \\w+:(\\w+)`, 'i').exec(
+    readFileSync('/proc/net/tcp', 'utf8'),
+  );
+  await Promise.all(crowd.map((socket) => once(socket, 'data')));
+  return parseInt(row?.[1] ?? '', 16);
+}
+
+test.runIf(process.platform === 'linux')('a reconnect storm shortens the accept queue until it ends', async () => {
+  const events: string[] = [];
+  let duringStorm: Promise<number> | undefined;
+  const { port } = await startNode({
+    report: ({ kind }) => {
+      events.push(kind);
+      if (kind === 'reconnectStorm') duringStorm ??= measureAcceptQueue(port);
+    },
+  });
+  while (duringStorm === undefined)
+    await Promise.all(dial(port, stormAbandonedMin, 'GET').map((socket) => once(socket.resume().end(), 'close')));
+  expect(await duringStorm).toBeLessThanOrEqual(65);
+  await until(() => events.at(-1) === 'reconnectStormEnded', 'the end of the storm');
+  expect(await measureAcceptQueue(port)).toBeGreaterThan(65);
+});
+
+test.each(['destroy', 'resetAndDestroy'] as const)(
+  'clients that leave with %s are handled in slices',
+  async (leave) => {
+    const { network, port } = await startNode();
+    const [counter, clientCount] = [new PerTickCounter(), 400];
+    let waitingCount = 0;
+    network.mount('/wait', async (request) => {
+      request.admit();
+      waitingCount++;
+      await once(request.signal, 'abort');
+      counter.count();
+      waitingCount--;
+      return { status: 200, headers: {} };
+    });
+    const crowd = dial(port, clientCount, 'GET /wait HTTP/1.1\r\nhost: node\r\n\r\n');
+    await until(() => waitingCount === clientCount, 'all to wait');
+    for (const socket of crowd) socket[leave]();
+    await until(() => waitingCount === 0, 'all to leave');
+    expect(counter.highest).toBeLessThanOrEqual((2 * inputCostPerTickMax) / disconnectCost);
+  },
+);
