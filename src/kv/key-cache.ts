@@ -115,7 +115,11 @@ export class KeyCache {
   }
 
   private grow(): void {
-    if (this.ring.capacityBytes < this.bytesMax) this.ring = new RingBuffer(this.bytesMax);
+    const { ring: small } = this;
+    if (small.capacityBytes >= this.bytesMax) return;
+    this.ring = new RingBuffer(this.bytesMax);
+    // Ranges add nothing to the cache, so they would never get these heads back.
+    for (const [key, head] of small.heads()) this.write(key, head, undefined);
   }
 
   private write(key: ByteString, head: LatestKeyMeta, value: Uint8Array | undefined): void {
@@ -156,6 +160,16 @@ class RingBuffer {
 
   get usedBytes(): number {
     return this.slots.byteLength + Math.max(this.writeOffset, this.endOffset);
+  }
+
+  *heads(): Generator<[ByteString, LatestKeyMeta]> {
+    const { records, slots } = this;
+    for (let slot = 0; slot < slots.length; slot += wordsPerSlot) {
+      const at = this.recordOffset(slot);
+      if (at === noSlot) continue;
+      const headAt = at + keyOffset + uint32At(records, at + keyLengthOffset);
+      yield [records.toString('latin1', at + keyOffset, headAt), readLatestMeta(records, headAt)];
+    }
   }
 
   /** Whether to admit a key that is not cached. */

@@ -84,7 +84,7 @@ class ModelDatabase implements RangeSource {
     const before = this.tombstonesWalked;
     const records = await this.reader.read(range);
     const walked = this.tombstonesWalked - before;
-    const describeRecords = (all: StoreRecord[]): string =>
+    const describeRecords = (all: readonly StoreRecord[]): string =>
       all.map(({ key, value }) => `${key}=${value.join()}`).join();
     expect(describeRecords(records)).toBe(describeRecords(await this.readPage(range)));
     this.timeMs += 100;
@@ -190,6 +190,32 @@ test('reads that only seem slow record at most one span in 100 ms', async () => 
   expect(add).toHaveBeenCalledTimes(1);
   await database.reader.read(under('e/00001'));
   expect(add).toHaveBeenCalledTimes(2);
+});
+
+test.each([false, true])(
+  'the spans of many reads do not each cost later pages an iterator (reverse: %s)',
+  async (reverse) => {
+    const database = createGaps(500);
+    database.delayMs = 3;
+    for (const key of numbered('c/', 500).filter((_, at) => at % 10 === 5)) await database.walk(under(key));
+    database.delayMs = 0;
+    for (let read = 0; read < 2; read++) await database.walk({ ...under('c/'), reverse });
+    const readPage = vi.spyOn(database, 'readPage');
+    await database.reader.read({ ...under('c/'), reverse });
+    expect(readPage.mock.calls.length).toBeLessThanOrEqual(4);
+  },
+);
+
+test('identical reads share an iterator only while it runs', async () => {
+  const database = new ModelDatabase();
+  database.write([put('a/1'), put('a/2')]);
+  const readPage = vi.spyOn(database, 'readPage');
+  const read = async (reverse: boolean): Promise<string> =>
+    keysOf(await database.reader.read({ ...under('a/'), reverse })).join();
+  expect(await Promise.all([false, false, true].map(read))).toEqual(['a/1,a/2', 'a/1,a/2', 'a/2,a/1']);
+  expect(readPage).toHaveBeenCalledTimes(2);
+  database.write([remove('a/1')]);
+  expect(await read(false)).toBe('a/2');
 });
 
 test('a span that is recorded while a batch is built does not outlive the batch', async () => {

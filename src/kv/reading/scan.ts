@@ -246,7 +246,9 @@ class Scan {
     };
     if (latestMeta.modRevision > this.plan.revision) {
       const first = firstLinkToward(latestMeta, this.plan.revision);
-      if (version === undefined || first.revision !== latestMeta.modRevision) setNextRead(step, first);
+      // The key's only version is too new, so there is nothing to read.
+      if (latestMeta.historyLength === 1) step.isAbsent = true;
+      else if (version === undefined || first.revision !== latestMeta.modRevision) setNextRead(step, first);
       else this.visitResolved(step, version);
     } else if (latestMeta.deleted) {
       step.isAbsent = true;

@@ -15,6 +15,7 @@ export interface DeferredGet {
   readonly caller: Caller;
   readonly requestId: number;
   readonly deadlineMs: Millis;
+  readonly call?: HeavyRead['call'];
   readonly key: ByteString;
   /** 0 means the latest revision. */
   readonly revision: Revision;
@@ -36,7 +37,7 @@ export function toHeavyRead(
   stateMachine: Pick<StateMachine, 'revision' | 'getCached' | 'range'>,
   isHalted: () => boolean,
 ): HeavyRead {
-  const { caller, requestId, deadlineMs, key, revision } = request;
+  const { caller, requestId, deadlineMs, call, key, revision } = request;
   const read = (throttle: Throttle, deliver: DeferredGet['deliver']): void => {
     const known = stateMachine.getCached(key, revision);
     if (known !== undefined) return deliver(undefined, revision === 0 ? stateMachine.revision : revision, known);
@@ -47,6 +48,7 @@ export function toHeavyRead(
     caller,
     requestId,
     deadlineMs,
+    call,
     begin: (throttle, ended) => {
       const deliver: DeferredGet['deliver'] = (error, at, record) => {
         if (!isHalted()) request.deliver(error, at, record);

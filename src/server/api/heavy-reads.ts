@@ -13,11 +13,14 @@ import { ScheduledCall } from '../../base/scheduled-call.js';
 import type { Throttle } from '../../kv/state-machine.js';
 import type { Caller } from './caller.js';
 import { ReadTurns, type CallerQueue } from './read-turns.js';
+import type { ScanLimits } from './scans.js';
 
 export interface HeavyRead {
   readonly caller: Caller;
   readonly requestId: number;
   readonly deadlineMs: Millis;
+  /** If set, its deadline replaces `deadlineMs`. */
+  readonly call?: ScanLimits['call'];
   /** Starts the read. It calls `throttle` between pieces, and `onEnded` after it has responded. */
   begin(throttle: Throttle, onEnded: () => void): void;
   /** Rejects a read that has not started. */
@@ -207,14 +210,14 @@ export class HeavyReads {
     this.deadlineTimer = this.options.timers.set(deadlineCheckIntervalMs, () => {
       this.deadlineTimer = undefined;
       if (this.isHalted) return;
-      for (const queue of [...this.turns.queuesByCaller.values()]) this.rejectExpired(queue);
+      const nowMs = this.options.clock.nowMs();
+      for (const queue of [...this.turns.queuesByCaller.values()]) this.rejectExpired(queue, nowMs);
       this.scheduleStart();
       this.armDeadlineTimer();
     });
   }
 
-  private rejectExpired(queue: CallerQueue<HeavyRead>): void {
-    const nowMs = this.options.clock.nowMs();
+  private rejectExpired(queue: CallerQueue<HeavyRead>, nowMs: Millis): void {
     const late = queue.waitingReads.filter((read) => abortReason(read, nowMs) !== undefined);
     if (late.length === 0) return;
     queue.waitingReads = queue.waitingReads.filter((read) => abortReason(read, nowMs) === undefined);
@@ -223,9 +226,9 @@ export class HeavyReads {
   }
 }
 
-function abortReason({ caller, requestId, deadlineMs }: HeavyRead, nowMs: Millis): KvorumError | undefined {
-  if (caller.isGone || caller.isCancelled(requestId)) return cancelledError;
-  return nowMs >= deadlineMs ? deadlineError(caller) : undefined;
+function abortReason({ caller, requestId, deadlineMs, call }: HeavyRead, nowMs: Millis): KvorumError | undefined {
+  if (caller.isGone || call?.isCancelled === true || caller.isCancelled(requestId)) return cancelledError;
+  return nowMs >= (call?.deadlineMs ?? deadlineMs) ? deadlineError(caller) : undefined;
 }
 
 function deadlineError({ writableBytes }: Caller): KvorumError {

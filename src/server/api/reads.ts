@@ -431,7 +431,11 @@ export class Reads {
     this.heavyReads.add(toHeavyRead(request, this.options.stateMachine, () => this.isHalted));
   }
 
-  private executeGet(read: PendingRead, frame: GetRequest, isPrefetched: boolean): void {
+  private executeGet(
+    read: PendingRead,
+    frame: GetRequest & Pick<ScanRequest, 'scanLimits'>,
+    isPrefetched: boolean,
+  ): void {
     const { caller, deadlineMs } = read;
     const { requestId, key } = frame;
     try {
@@ -450,7 +454,8 @@ export class Reads {
         if (error !== undefined) this.finish(read, errorResponseFor(frame, error));
         else this.finish(read, { kind: 'getResponse', requestId, revision: at, record: later });
       };
-      this.readDeferred({ caller, requestId, deadlineMs, key, revision: frame.revision, deliver });
+      const call = frame.scanLimits?.call;
+      this.readDeferred({ caller, requestId, deadlineMs, call, key, revision: frame.revision, deliver });
     } catch (error) {
       this.finish(read, errorResponseFor(frame, error));
     }
@@ -477,6 +482,7 @@ export class Reads {
       caller: read.caller,
       requestId: frame.requestId,
       deadlineMs: read.deadlineMs,
+      call: frame.scanLimits?.call,
       begin: (throttle, ended) =>
         runScan(this.options.stateMachine, frame, throttle, (error, response) => {
           if (!this.isHalted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));

@@ -13,6 +13,8 @@ export interface ScanLimits {
   readonly pageBytesMax?: number;
   /** See `CountQuery.countMax`. */
   readonly countMax?: number;
+  /** The read waits for its turn as long as this call does, instead of only for its own timeout. */
+  readonly call?: { readonly deadlineMs: number; readonly isCancelled: boolean };
   /** Lists only the leases of this kind. */
   readonly leaseKind?: 'ordinary' | 'ttl' | undefined;
 }

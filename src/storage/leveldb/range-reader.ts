@@ -37,6 +37,11 @@ const excessMsPerSpan = 2;
 const recordingPauseMs = 100;
 /** For a larger page, only the gaps at its ends are recorded, because an iterator reads many keys faster. */
 const wholePageRecordsMax = 128;
+/**
+ * After this many iterators, a read ignores all spans but the last. Each read that only seems slow leaves a span at its
+ * bounds, so on a busy node a page could otherwise need dozens of iterators.
+ */
+const splitIteratorsMax = 2;
 /** All keys of a store start with an ASCII letter. */
 const keySpace: Bounds = { start: '', end: '\xff' };
 /** A page with a limit on its bytes fetches this many values at a time, so that it reads little more than it returns. */
@@ -47,6 +52,7 @@ const emptyValue = new Uint8Array(0);
 export class RangeReader {
   private readonly source: RangeSource;
   private readonly spans: KnownSpans;
+  private readonly runningReads = new Map<string, Promise<StoreRecord[]>>();
   private excessMs = 0;
   private recordingResumesAtMs = -Infinity;
 
@@ -55,8 +61,20 @@ export class RangeReader {
     this.spans = spans;
   }
 
-  /** Like `RangeSource.readPage`. No write may run until the promise settles. */
-  async read(range: StoreRange): Promise<StoreRecord[]> {
+  /**
+   * Like `RangeSource.readPage`. No write may run until the promise settles. Identical large reads that overlap
+   * therefore have the same result, and share it.
+   */
+  read(range: StoreRange): Promise<StoreRecord[]> {
+    if (range.limit <= wholePageRecordsMax || range.bytesMax !== undefined) return this.readAndRecord(range);
+    const name = JSON.stringify(range);
+    const reading =
+      this.runningReads.get(name) ?? this.readAndRecord(range).finally(() => this.runningReads.delete(name));
+    this.runningReads.set(name, reading);
+    return reading.then((records) => records.slice());
+  }
+
+  private async readAndRecord(range: StoreRange): Promise<StoreRecord[]> {
     const isTimed = this.source.nowMs() >= this.recordingResumesAtMs;
     const { records, excessMs } = await this.readInParts(range, isTimed);
     if (excessMs === 0 || this.source.nowMs() < this.recordingResumesAtMs) return records;
@@ -77,10 +95,12 @@ export class RangeReader {
     const { source } = this;
     let records: StoreRecord[] = [];
     let excessMs = 0;
+    let iteratorCount = 0;
     for (let rest: StoreRange | undefined = range; rest !== undefined && rest.start < rest.end;) {
-      const span = this.spans.find(rest, rest.reverse);
+      const span = this.findNextSpan(rest, iteratorCount);
       const { part, isKnown } = findFirstPart(rest, span);
       let found = span !== undefined && isKnown ? await this.readKnownPart(part, span) : undefined;
+      if (found === undefined) iteratorCount++;
       // Reading the CPU time takes several system calls.
       if (!isTimed) found ??= await source.readPage(part);
       if (found === undefined) {
@@ -94,6 +114,12 @@ export class RangeReader {
       rest = span === undefined || isFull(rest, found) ? undefined : rangeAfter(rest, part, found);
     }
     return { records, excessMs };
+  }
+
+  private findNextSpan(rest: StoreRange, iteratorCount: number): KnownSpan | undefined {
+    const next = this.spans.find(rest, rest.reverse);
+    if (iteratorCount < splitIteratorsMax || findFirstPart(rest, next).isKnown) return next;
+    return this.spans.find(rest, !rest.reverse);
   }
 
   /** Returns `undefined` if a key is missing. The database is corrupt then, and an iterator shows what it holds. */

@@ -15,7 +15,7 @@ import type { MethodResponse } from '../proto/methods.js';
 import type { Message } from '../proto/schema.js';
 import type { EtcdCall, Handlers, ResponseStream } from '../service.js';
 import { waitForNextChange } from './next-change.js';
-import { acquire, singleKeySpan, queueSpan, readHolder, readKey } from './queue.js';
+import { acquire, singleKeySpan, queueSpan, readHolder } from './queue.js';
 
 /** An election at one revision. */
 interface ElectionState {
@@ -127,7 +127,7 @@ async function readElectionAtRevision(
 ): Promise<ElectionState | undefined> {
   try {
     // A key that was changed but not deleted still leads, so the queue need not be read.
-    const same = before === undefined ? undefined : await readKey(view, before.key, false);
+    const same = before === undefined ? undefined : await view.readKey(before.key, false);
     return { leader: same ?? (await readHolder(view, span)), revision: view.revision };
   } catch (error) {
     if (KvorumError.is(error, 'COMPACTED')) return undefined;

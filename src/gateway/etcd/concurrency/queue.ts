@@ -106,7 +106,7 @@ async function waitUntilFirst(
 ): Promise<LockHolder> {
   for (;;) {
     const { own, predecessor, revision } = await readLatest(context, call, false, async (view) => {
-      const found = await readKey(view, key, true);
+      const found = await view.readKey(key, true);
       if (found === undefined || found.createRevision > writtenAt) throw etcdErrors.sessionExpired;
       const newestOlder = await findContender(
         view,
@@ -129,12 +129,7 @@ async function waitUntilFirst(
 /** The holder's record, with its value. */
 export async function readHolder(view: ReadView, span: KeySpan): Promise<KeyRecord | undefined> {
   const oldest = await findContender(view, span, (one, best) => best === undefined || isOlder(one, best));
-  return oldest === undefined ? undefined : readKey(view, oldest.key, false);
-}
-
-export async function readKey(view: ReadView, key: ByteString, keysOnly: boolean): Promise<KeyRecord | undefined> {
-  for await (const [record] of view.scan(singleKeySpan(key), { reverse: false, keysOnly, limit: 1 })) return record;
-  return undefined;
+  return oldest === undefined ? undefined : view.readKey(oldest.key, false);
 }
 
 /** Scans the queue without values, and returns the last record that `isBetter` accepted. */

@@ -9,6 +9,7 @@ import { etcdErrors } from '../errors.js';
 import { encodeMessage } from '../proto/binary.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import { ChunkedResponse } from '../service.js';
+import { BestRecords } from './best-records.js';
 import { encodedRecordBytes, recordMemoryBytes, toKeyValue, parseSpan } from './keys.js';
 import { spanAfter, ReadView } from './view.js';
 
@@ -27,11 +28,8 @@ export interface RangeResult {
 /** A result in key order is kept in memory up to this size, if the transport can send the rest in parts. */
 export const bufferedResultBytesMax = 4 * 1_048_576;
 const chunkRecordsMax = 1_000;
-/**
- * The most records that are collected between two sorts. Sorting many more at once would block the event
- * loop. The records that are already sorted cost little, because they are only merged with the new ones.
- */
-const unsortedRecordsMax = 10_000;
+/** Up to this limit, a sorted range scans without values, and then reads only those of its result. */
+const lateValuesMax = 16;
 
 export function checkRange({ key, sort_order, sort_target }: RangeRequest): void {
   if (key === '') throw etcdErrors.emptyKey;
@@ -103,32 +101,28 @@ async function readInKeyOrder(
   return { records, more, count, remainder: unread.length > 0 ? unread : undefined };
 }
 
-/** Scans the whole span and keeps the best records. The sort is stable, so ties stay in key order. */
+/** Scans the whole span and keeps the best records. Ties stay in key order. */
 async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
   const limit = effectiveLimit(request);
-  const compare = createComparator(request);
-  const keysOnly = request.keys_only && request.sort_target !== 'VALUE';
-  const records: KeyRecord[] = [];
+  const keysOnly = request.sort_target !== 'VALUE' && (request.keys_only || limit <= lateValuesMax);
+  const reserve = (bytes: number): void => view.context.reserveBytes(view.call, bytes);
+  const best = new BestRecords(limit, createComparator(request), reserve);
   let count = 0;
   let selected = 0;
-  let selectedAtLastSort = 0;
-  const keepBest = (): void => {
-    selectedAtLastSort = selected;
-    for (const dropped of records.sort(compare).splice(limit))
-      view.context.reserveBytes(view.call, -recordMemoryBytes(dropped));
-  };
   for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
+    const passed = hasFilters(request) ? page.filter((record) => passesFilters(request, record)) : page;
     count += page.length;
-    for (const record of page) {
-      if (!passesFilters(request, record)) continue;
-      view.context.reserveBytes(view.call, recordMemoryBytes(record));
-      selected++;
-      // A copy, so that one kept value does not retain the memory of its whole page.
-      records.push(limit === Infinity ? record : { ...record, value: Buffer.from(record.value) });
-    }
-    if (records.length > limit || selected - selectedAtLastSort >= unsortedRecordsMax) keepBest();
+    selected += passed.length;
+    best.addPage(passed);
   }
-  keepBest();
+  const records = best.finish();
+  if (keysOnly && !request.keys_only) {
+    for (const [at, { key }] of records.entries()) {
+      const record = assertDefined(await view.readKey(key, false), 'a key that the scan has found');
+      reserve(record.value.length);
+      records[at] = record;
+    }
+  }
   return { records, more: selected > limit, count };
 }
 

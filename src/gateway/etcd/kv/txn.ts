@@ -74,10 +74,10 @@ async function runWriteTxn(
   const deletes = taken.filter((step) => step.kind === 'delete' && step.span !== undefined);
   if (results.length !== deletes.length) throw etcdErrors.timedOut;
   const deleted = new Map(deletes.map((step, at) => [step, results[at]?.count ?? 0]));
-  const hasChanged = taken.some((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
+  const lastWrite = taken.findLast((step) => step.kind === 'put' || (deleted.get(step) ?? 0) > 0);
   const respond = (): Promise<TxnResponse> => {
-    const view = new ReadView(context, call, hasChanged ? revision - 1 : revision);
-    return new TxnResponseBuilder(view, revision, deleted).buildResponse(branch);
+    const view = new ReadView(context, call, lastWrite === undefined ? revision : revision - 1);
+    return new TxnResponseBuilder(view, revision, deleted, lastWrite).buildResponse(branch);
   };
   const response = await (taken.some(needsRead) ? readAfterWrite(context, call, revision, respond) : respond());
   return { ...response, header };
@@ -119,13 +119,20 @@ function leafSteps({ steps }: SelectedBranch): LeafStep[] {
 /** Replays the steps of a transaction on a view of the state before it. */
 class TxnResponseBuilder {
   private readonly view: ReadView;
+  private readonly lastWrite: LeafStep | undefined;
   private readonly writeRevision: Revision;
   private readonly deletedCountByStep: ReadonlyMap<LeafStep, number>;
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
 
-  constructor(view: ReadView, writeRevision: Revision, deletedCountByStep: ReadonlyMap<LeafStep, number>) {
+  constructor(
+    view: ReadView,
+    writeRevision: Revision,
+    deletedCountByStep: ReadonlyMap<LeafStep, number>,
+    lastWrite?: LeafStep,
+  ) {
     this.view = view;
+    this.lastWrite = lastWrite;
     this.writeRevision = writeRevision;
     this.deletedCountByStep = deletedCountByStep;
     this.revision = view.revision;
@@ -133,7 +140,10 @@ class TxnResponseBuilder {
 
   async buildResponse({ succeeded, steps }: SelectedBranch): Promise<TxnResponse> {
     const responses: MessageInit<'ResponseOp'>[] = [];
-    for (const step of steps) responses.push(await this.buildStepResponse(step));
+    for (const step of steps) {
+      responses.push(await this.buildStepResponse(step));
+      if (step === this.lastWrite) this.view.recordLastWrite(this.writeRevision);
+    }
     return { header: {}, succeeded, responses };
   }
 

@@ -1,6 +1,7 @@
 // A consistent view of the keys on this node, for the reads of the etcd API: the state at one revision, or
 // the state that a step of a transaction saw. Every read names its revision, so all pages and counts of a
-// call agree.
+// call agree. This node has applied that revision, so a read waits for its turn until the call's own deadline, as in etcd.
+// A timeout after a write would make etcd's mutex abandon its key.
 
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
@@ -41,9 +42,7 @@ export interface Page {
 const serializableConsistency = { kind: 'serializable' } as const;
 const pageRecordsMax = 10_000;
 /** One such page shows whether a response needs a turn. */
-const probeLimits = { pageBytesMax: 2 * smallResponseBytesMax };
-/** Counting millions of keys takes longer than the time limit of other steps. */
-const countTimeoutMs = 60_000;
+const probeBytesMax = 2 * smallResponseBytesMax;
 
 export class ReadView {
   readonly context: EtcdContext;
@@ -51,6 +50,7 @@ export class ReadView {
   readonly revision: Revision;
   private readonly isLatest: boolean;
   private readonly writtenSpans: WrittenSpan[] = [];
+  private finalRevision: Revision | undefined;
 
   /** This node must have applied `revision`. With `isLatest`, compaction raises `CompactedDuringReadError`. */
   constructor(context: EtcdContext, call: EtcdCall, revision: Revision, isLatest = false) {
@@ -63,6 +63,11 @@ export class ReadView {
   /** From now on the key is read at the revision that put it. A transaction writes each key at most once. */
   recordPut(key: ByteString, revision: Revision): void {
     this.writtenSpans.push({ start: key, end: `${key}\0`, revision });
+  }
+
+  /** From now on every key is read at the transaction's revision, so no range is split at the written keys. */
+  recordLastWrite(revision: Revision): void {
+    this.finalRevision = revision;
   }
 
   recordDelete({ start, end }: KeySpan): void {
@@ -85,6 +90,12 @@ export class ReadView {
     }
   }
 
+  async readKey(key: ByteString, keysOnly: boolean): Promise<KeyRecord | undefined> {
+    for await (const [record] of this.scan({ start: key, end: `${key}\0` }, { reverse: false, keysOnly, limit: 1 }))
+      return record;
+    return undefined;
+  }
+
   /** The number of keys that the view has in the span. */
   async count(span: KeySpan): Promise<number> {
     let count = 0;
@@ -99,6 +110,7 @@ export class ReadView {
 
   /** Splits the span at the earlier writes, in ascending order. Deleted parts are left out. */
   private splitAtWrites(span: KeySpan): SpanAtRevision[] {
+    if (this.finalRevision !== undefined) return [{ ...span, revision: this.finalRevision }];
     const segments: SpanAtRevision[] = [];
     let { start } = span;
     for (const written of this.writtenSpans.sort((a, b) => (a.start < b.start ? -1 : 1))) {
@@ -114,8 +126,9 @@ export class ReadView {
   }
 
   private async countSegment({ start, end, revision }: SpanAtRevision): Promise<number> {
-    const query = { kind: 'count', start, end, revision, consistency: serializableConsistency } as const;
-    const counting = this.context.backend.query(query, this.context.backendCallOptions(this.call, countTimeoutMs));
+    const scanLimits = { call: this.call };
+    const query = { kind: 'count', start, end, revision, scanLimits, consistency: serializableConsistency } as const;
+    const counting = this.context.backend.query(query, this.context.backendCallOptions(this.call));
     return (await this.withCompactionCheck(counting)).count;
   }
 
@@ -124,13 +137,14 @@ export class ReadView {
     const { start, end, revision } = segment;
     const { backend } = this.context;
     const step = this.context.backendCallOptions(this.call);
+    const { call } = this;
+    const scanLimits = call.reservation?.isLikelyToWait === true ? { call, pageBytesMax: probeBytesMax } : { call };
     if (isOneKey(segment) && !keysOnly) {
       const { record } = await this.withCompactionCheck(
-        backend.query({ kind: 'get', key: start, revision, consistency: serializableConsistency }, step),
+        backend.query({ kind: 'get', key: start, revision, scanLimits, consistency: serializableConsistency }, step),
       );
       return { records: record === undefined ? [] : [record], more: false };
     }
-    const scanLimits = this.call.reservation?.isLikelyToWait === true ? probeLimits : undefined;
     const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax), scanLimits };
     return this.withCompactionCheck(
       backend.query({ kind: 'range', ...page, revision, consistency: serializableConsistency }, step),
