@@ -157,7 +157,7 @@ export class Services implements ReplicaServices {
   halt(): void {
     this.access.halt();
     this.logins.halt();
-    this.requestService.reads.halt();
+    this.requestService.halt();
     this.watches.halt();
     this.backups.halt();
     this.preferredLeader.halt();
