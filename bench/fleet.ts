@@ -23,6 +23,7 @@ import { freePorts } from '../test/ports.js';
 import { connectOf } from '../test/upgrade/builds.js';
 import { alternately, comparisonRow, runWithoutFailures } from './etcd-systems.js';
 import { machineName } from './machine.js';
+import { certificateFiles, etcdMemberCommand, etcdProgram, toFlags } from './secure-members.js';
 import { etcdScript, openLoadProcess } from './systems.js';
 
 const { values } = parseArgs({
@@ -52,18 +53,11 @@ interface System {
   measure(operation: Operation, clientCount: number, nodes: readonly NodeProcess[]): Promise<Figures>;
 }
 
-function tlsOf(name: string): { ca: string; cert: string; key: string } {
-  const path = (file: string): string => join(cwd, 'certs', file);
-  return { ca: path('ca.crt'), cert: path(`${name}.crt`), key: path(`${name}.key`) };
-}
-
-const toFlags = (options: object, prefix = '--'): string[] =>
-  Object.entries(options).map(([name, value]) => `${prefix}${name}=${value}`);
+const tlsOf = (name: string): ReturnType<typeof certificateFiles> => certificateFiles(cwd, name);
 const run = (program: string, ...args: string[]): string =>
   execFileSync(program, args, { cwd, encoding: 'utf8', stdio: 'pipe' }).trim();
 const runKvorum = (line: string, options = {}): string =>
   run(process.execPath, kvorumPath, ...line.split(' '), ...toFlags(options));
-const etcdProgram = (name: string): string => join(run(etcdScript, 'programs'), name);
 const mainThreadMicroseconds = (pid: number | undefined): number =>
   parseInt(readFileSync(`/proc/${pid}/schedstat`, 'utf8')) / 1_000;
 
@@ -120,22 +114,7 @@ const kvorum: System = {
 
 const etcd: System = {
   name: 'etcd',
-  startCommand(index, dataDirectory) {
-    const urlOf = (at: number): string => `https://127.0.0.1:${ports[at]}`;
-    const { ca, cert, key } = tlsOf(`node-${members[index]?.id}`);
-    const tls = { 'client-cert-auth': true, 'trusted-ca-file': ca, 'cert-file': cert, 'key-file': key };
-    const options = {
-      name: members[index]?.id,
-      'data-dir': dataDirectory,
-      'listen-client-urls': urlOf(index),
-      'advertise-client-urls': urlOf(index),
-      'listen-peer-urls': urlOf(index + 3),
-      'initial-advertise-peer-urls': urlOf(index + 3),
-      'initial-cluster': members.map(({ id }, at) => `${id}=${urlOf(at + 3)}`),
-      'log-level': 'error',
-    };
-    return [etcdProgram('etcd'), ...toFlags({ ...options, ...tls }), ...toFlags(tls, '--peer-')];
-  },
+  startCommand: (index, dataDirectory) => etcdMemberCommand(cwd, ports, index, dataDirectory),
   enableAccessControl() {
     const { ca: cacert, cert, key } = tlsOf('user-root');
     const flags = toFlags({ endpoints: `https://${endpoints[0]}`, 'command-timeout': '60s', cacert, cert, key });

@@ -17,12 +17,13 @@
 // what a client with 50 puts a second saw meanwhile. It needs root, cgroup v1 and `bench/etcd/etcd.sh install`.
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { cleanUpAll, onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
+import { createCgroup } from './cgroups.js';
 import { readTerm, servesReads } from './etcd-systems.js';
 import { outputOf } from './managed-cluster.js';
 import { parseChoices } from './options.js';
@@ -57,18 +58,6 @@ const members = Array.from({ length: integerParser(1, 7)(values.members) }, (_, 
   address: `127.0.0.1:${9_601 + index}`,
 }));
 const directory = resolve(values.keep ?? temporaryDirectory(), `${members.length}x${keys}`);
-
-/** Creates a cgroup below that of this process, and returns the file through which a process joins it. */
-function createCgroup(controller: string, id: string, limits: Record<string, string>): string {
-  const parent = new RegExp(`^\\d+:${controller}:(.*)`, 'm').exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];
-  if (parent === undefined) throw new Error(`this benchmark needs the ${controller} controller of cgroup v1`);
-  const path = join('/sys/fs/cgroup', controller, parent, `kvorum-bench-${process.pid}-${id}`);
-  mkdirSync(path);
-  // The kernel may still count a process that has just exited.
-  onCleanup(() => until(() => (rmdirSync(path), true), `the removal of ${path}`));
-  for (const [name, limit] of Object.entries(limits)) writeFileSync(join(path, `${controller}.${name}`), limit);
-  return join(path, 'cgroup.procs');
-}
 
 function createPod(id: string): string[] {
   const device = execFileSync('stat', ['-c', '%Hd:%Ld', directory], { encoding: 'utf8' }).trim();

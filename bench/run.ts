@@ -13,6 +13,7 @@ const benchmarks = new Map([
   ['compare', 'CPU time and latency compared with an earlier commit'],
   ['console', 'the size of the web console, and its key tree with a million keys and under writes'],
   ['contention', 'lock hand-overs and queue jobs with many callers'],
+  ['crowd', 'thousands of clients that connect, renew, list, lock or leave at once'],
   ['disk-space', 'the most disk space that a node uses, compared with the sizing rule'],
   ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['etcd-watches', 'the cost of creating watches, of their events and of a replay, compared with etcd'],
