@@ -35,6 +35,10 @@ tls:
     name: ''
     kind: Issuer
     group: cert-manager.io
+  # More names and addresses in the node certificates that cert-manager issues: the name of an ingress, or localhost
+  # and 127.0.0.1 for a forwarded port.
+  extraDnsNames: []
+  extraIpAddresses: []
   # The trusted CAs, instead of ca.crt in each secret: a ConfigMap or a Secret, such as one from trust-manager.
   # While it holds both the old and the new CA, the issuer can change its key without splitting the cluster.
   caBundle:

@@ -170,6 +170,12 @@ describeWithProgram('helm', 'the chart', (helm) => {
     ]);
   });
 
+  test('adds names and addresses to the certificates of the nodes', async () => {
+    const tls = { issuerRef: { name: 'ca' }, extraDnsNames: ['localhost'], extraIpAddresses: ['127.0.0.1', '::1'] };
+    const node = { dnsNames: expect.arrayContaining(['localhost', 'kvorum']), ipAddresses: tls.extraIpAddresses };
+    expect(specsOf(await render(helm, { tls }), 'Certificate')).toMatchObject([node, node, node, {}]);
+  });
+
   test('serves the names of its services without TLS, beside those of the user', async () => {
     const settings = { http: { hosts: ['kv.example'] } };
     const manifests = await render(helm, { insecure: true, tls: { enabled: false }, settings });
@@ -227,6 +233,8 @@ describeWithProgram('helm', 'the chart', (helm) => {
     [{ tls: { clients: 'none' } }, 'set insecure=true'],
     [{ insecure: true, tls: { enabled: false, issuerRef: { name: 'ca' } } }, 'have no effect'],
     [{ tls: { denied: ['kvorum://other/user/orders'] } }, 'tls.denied has the entry'],
+    [{ tls: { extraDnsNames: ['localhost'] } }, 'need tls.issuerRef.name'],
+    [{ tls: { issuerRef: { name: 'ca' }, extraIpAddresses: ['localhost'] } }, 'extraIpAddresses'],
     [{ settings: { members: [] } }, 'settings.members is written by the chart'],
     [{ settings: { raft: { heartbeatMs: 50 } } }, 'heartbeatMs'],
     [{ settings: { raft: { heartbeatIntervalMs: 0 } } }, 'heartbeatIntervalMs'],

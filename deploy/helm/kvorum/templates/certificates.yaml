@@ -1,3 +1,6 @@
+{{- if and (or .Values.tls.extraDnsNames .Values.tls.extraIpAddresses) (not .Values.tls.issuerRef.name) }}
+{{- fail "tls.extraDnsNames and tls.extraIpAddresses need tls.issuerRef.name; to add names to your own certificates, use --host of kvorum cert" }}
+{{- end }}
 {{- if .Values.tls.issuerRef.name }}
 {{- $name := include "kvorum.name" . }}
 {{- $cluster := include "kvorum.clusterName" . }}
@@ -13,7 +16,11 @@ spec:
   commonName: {{ $pod }}
   uris:
     - kvorum://{{ $cluster }}/node/{{ $pod }}
-  dnsNames: {{- include "kvorum.hosts" (dict "root" $ "pods" (list $pod)) | splitList " " | toYaml | nindent 4 }}
+  {{- $hosts := include "kvorum.hosts" (dict "root" $ "pods" (list $pod)) | splitList " " }}
+  dnsNames: {{- concat $hosts ($.Values.tls.extraDnsNames | default list) | uniq | toYaml | nindent 4 }}
+  {{- with $.Values.tls.extraIpAddresses }}
+  ipAddresses: {{- toYaml . | nindent 4 }}
+  {{- end }}
   usages: [digital signature, server auth, client auth]
   privateKey: { algorithm: ECDSA, size: 256 }
   issuerRef: {{- toYaml $.Values.tls.issuerRef | nindent 4 }}
