@@ -28,8 +28,9 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
   const variable = token !== undefined ? { token } : tokenFile !== undefined ? { tokenFile } : {};
   const given = { ...options, endpoints, ...((options.token ?? options.tokenFile) === undefined ? variable : {}) };
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
-  if (options.tls !== undefined || (ca ?? cert ?? key) === undefined) return given;
+  const servername = read('KVORUM_SERVERNAME');
+  if (options.tls !== undefined || (ca ?? cert ?? key ?? servername) === undefined) return given;
   const passphrase = read('KVORUM_KEY_PASSPHRASE');
   // `tls` is a function so that the files are read again after the certificates have been renewed.
-  return { ...given, tls: () => ({ ca, cert, key, passphrase }) };
+  return { ...given, tls: () => ({ ca, cert, key, passphrase, servername }) };
 }

@@ -41,8 +41,8 @@ async function flagsOf(...argv: string[]): Promise<Partial<ClientFlags>> {
   let found: Partial<ClientFlags> = {};
   status.action((flags: ClientFlags) => void (found = flags));
   await program.parseAsync(['status', ...argv], { from: 'user' });
-  const { endpoints, ca, cert, key } = found;
-  return { endpoints, ca, cert, key } as Partial<ClientFlags>;
+  const { endpoints, ca, cert, key, servername } = found;
+  return { endpoints, ca, cert, key, servername } as Partial<ClientFlags>;
 }
 
 const shop = { endpoints: ['db1:7401', 'wss://db2:7401'], ca: 'shop/ca.crt', cert: '/me.crt', key: 'me.key' };
@@ -144,4 +144,10 @@ test('a child command connects to the same cluster in the same way', async () =>
     KVORUM_CERT_KEY: join(directory, 'me.key'),
     KVORUM_CLUSTER_NAME: undefined,
   });
+});
+
+test("a named cluster's server name reaches child commands", async () => {
+  save({ shop: { ...shop, servername: 'db.example' } });
+  const variables = connectionEnvVariables(await flagsOf('--cluster-name', 'shop'));
+  expect(variables).toMatchObject({ KVORUM_SERVERNAME: 'db.example' });
 });

@@ -43,3 +43,8 @@ test('connect reads the environment of the process, and refuses what is wrong be
   vi.stubEnv('KVORUM_ENDPOINTS', 'no-port');
   await expect(connect()).rejects.toThrow('not "no-port"');
 });
+
+test('KVORUM_SERVERNAME sets the server name', () => {
+  const { tls } = withEnvironment({}, { KVORUM_ENDPOINTS: 'a:1', KVORUM_SERVERNAME: 'db.example' });
+  expect(typeof tls === 'function' && tls()).toEqual({ servername: 'db.example' });
+});

@@ -3,7 +3,13 @@
 
 import { Option, type Command } from 'commander';
 import { Interruption, waitForAbort } from '../terminal/interruption.js';
-import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
+import {
+  addClientFlags,
+  integerParser,
+  tlsOptionsFromFlags,
+  withClient,
+  type ClientFlags,
+} from '../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
 
@@ -21,8 +27,8 @@ export function addConsoleCommand(program: Command): void {
 }
 
 async function serveConsole(flags: ConsoleFlags): Promise<void> {
-  const { endpoints, ca, cert, key, tokenVariable } = flags;
-  const isSecure = (ca ?? cert ?? key) !== undefined || endpoints.some((one) => one.startsWith('wss://'));
+  const { endpoints, tokenVariable } = flags;
+  const tls = tlsOptionsFromFlags(flags) ?? (endpoints.some((one) => one.startsWith('wss://')) ? {} : undefined);
   // Connect with the native client first: it reports wrong credentials better than a web page could, and it
   // finds the other members.
   const { nodes } = await withClient(flags, (client) => client.status({ timeoutMs: flags.timeout }));
@@ -37,7 +43,7 @@ async function serveConsole(flags: ConsoleFlags): Promise<void> {
   const server = await startLocalConsole({
     port: flags.port ?? 0,
     addresses: () => addresses,
-    tls: isSecure ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : undefined,
+    tls,
     token,
     onNewLoginUrl: (url) => void print('for another tab:', url),
   });

@@ -5,7 +5,7 @@ import { checkEndpoints, checkTls } from '../../client/arguments.js';
 import { CredentialSource, readCredentials } from '../../client/links/tls-credentials.js';
 import { startupClockSkewMs } from '../../certificates/credentials.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
-import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
+import { addClientFlags, tlsOptionsFromFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 import { tokenFromEnvironment } from '../terminal/token.js';
 import { Deadline } from '../deadline.js';
@@ -41,18 +41,13 @@ async function runDoctor(flags: DoctorFlags): Promise<void> {
   throw new NonZeroResultError(diagnosis.status, `${diagnosis.status} findings in: ${failed.join(', ')}`);
 }
 
-export async function httpOptionsFromFlags({
-  endpoints,
-  ca,
-  cert,
-  key,
-  tokenVariable,
-  timeout,
-}: ClientFlags): Promise<HttpOptions> {
+export async function httpOptionsFromFlags(flags: ClientFlags): Promise<HttpOptions> {
+  const { endpoints, tokenVariable, timeout } = flags;
   const token = tokenVariable === undefined ? undefined : tokenFromEnvironment(tokenVariable);
-  const hasFiles = (ca ?? cert ?? key) !== undefined;
-  if (!checkEndpoints(endpoints, hasFiles).isSecure) return { credentials: undefined, token, timeoutMs: timeout };
-  const given = checkTls(hasFiles ? { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] } : {});
+  const tls = tlsOptionsFromFlags(flags);
+  if (!checkEndpoints(endpoints, tls !== undefined).isSecure)
+    return { credentials: undefined, token, timeoutMs: timeout };
+  const given = checkTls(tls ?? {});
   const credentials = new CredentialSource(await readCredentials(given, startupClockSkewMs), undefined);
   return { credentials, token, timeoutMs: timeout };
 }

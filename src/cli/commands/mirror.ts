@@ -8,7 +8,7 @@ import { findAccessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
 import { shortRevisionsOption } from '../backups/moment-options.js';
-import { loadNamedCluster } from '../terminal/clusters.js';
+import { loadNamedCluster, type NamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
@@ -31,6 +31,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags, HistoryFlags {
   readonly toCa?: string;
   readonly toCert?: string;
   readonly toKey?: string;
+  readonly toServername?: string;
   readonly overwrite?: boolean;
   readonly switchOver?: boolean;
   /** Milliseconds. */
@@ -56,6 +57,7 @@ export function addMirrorCommand(program: Command): void {
     .addOption(fileOption('--to-ca <file>', 'like --ca, for the target'))
     .addOption(fileOption('--to-cert <file>', 'like --cert, for the target'))
     .addOption(fileOption('--to-key <file>', 'like --key, for the target'))
+    .option('--to-servername <name>', 'like --servername, for the target', parseNonEmpty)
     .option(
       '--overwrite',
       "copy everything again even if the target has data, and delete the target's keys that the source does not have",
@@ -132,10 +134,11 @@ async function runSwitchOver(flags: MirrorFlags, signal: AbortSignal): Promise<v
 }
 
 /** The connection settings of the target. Flags override those of a named cluster. */
-function targetClientFlags({ to, toCa, toCert, toKey, timeout }: MirrorFlags): ClientFlags {
-  const named = typeof to === 'string' ? loadNamedCluster(to, toCert === undefined) : { endpoints: to };
-  const { endpoints, ca, cert, key } = { ca: undefined, cert: undefined, key: undefined, ...named };
-  const tls = { ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key };
+function targetClientFlags({ to, toCa, toCert, toKey, toServername, timeout }: MirrorFlags): ClientFlags {
+  const named: Partial<NamedCluster> & Pick<NamedCluster, 'endpoints'> =
+    typeof to === 'string' ? loadNamedCluster(to, toCert === undefined) : { endpoints: to };
+  const { endpoints, ca, cert, key, servername } = named;
+  const tls = { ca: toCa ?? ca, cert: toCert ?? cert, key: toKey ?? key, servername: toServername ?? servername };
   return { endpoints: [...endpoints], ...tls, tokenVariable: 'KVORUM_TO_TOKEN', timeout };
 }
 

@@ -20,6 +20,7 @@ export interface NamedCluster {
   readonly ca: string | undefined;
   readonly cert: string | undefined;
   readonly key: string | undefined;
+  readonly servername: string | undefined;
   /** The user that `cert` must identify. */
   readonly user: string | undefined;
 }
@@ -27,8 +28,8 @@ export interface NamedCluster {
 /** Throws an error that has the file and field, followed by `message`. */
 type ThrowFieldError = (field: keyof NamedCluster | '', message: string) => never;
 
-const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user'] as const;
-const clusterOptionNames = ['endpoints', 'ca', 'cert', 'key'] as const;
+const fieldNames = ['endpoints', 'ca', 'cert', 'key', 'user', 'servername'] as const;
+const clusterOptionNames = ['endpoints', 'ca', 'cert', 'key', 'servername'] as const;
 const exampleClustersJson =
   '{ "shop": { "endpoints": ["db1:7401"], "ca": "ca.crt", "cert": "me.crt", "key": "me.key" } }';
 
@@ -130,6 +131,7 @@ function parseCluster(fields: unknown, directory: string, reject: ThrowFieldErro
     ca: fileOf('ca'),
     cert: fileOf('cert'),
     key: fileOf('key'),
+    servername: decodeYamlText('servername'),
     user: decodeYamlText('user'),
   };
 }

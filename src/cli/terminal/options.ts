@@ -23,6 +23,7 @@ export interface ClientFlags {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
+  readonly servername?: string | undefined;
   /** The environment variable with the access token for this cluster. With `_FILE` appended, it names a file. */
   readonly tokenVariable?: string | undefined;
   readonly timeout: number;
@@ -45,7 +46,7 @@ export function addClientFlags(command: Command): Command {
     .optionsGroup(ownOptionsHeading);
 }
 
-export type CredentialFlags = Pick<ClientFlags, 'ca' | 'cert' | 'key' | 'tokenVariable'>;
+export type CredentialFlags = Pick<ClientFlags, 'ca' | 'cert' | 'key' | 'servername' | 'tokenVariable'>;
 
 /**
  * Adds the certificate options and `--cluster-name`, and looks for a token. A command that puts load on a cluster
@@ -62,10 +63,18 @@ export function addCredentialFlags(command: Command, nameVariable?: string): Com
       .addOption(fileOption('--cert <file>', 'client certificate that identifies you to the cluster', 'KVORUM_CERT'))
       // The variable is not KVORUM_KEY, which `watch --exec` sets to the changed key.
       .addOption(fileOption('--key <file>', 'the private key of --cert', 'KVORUM_CERT_KEY'))
+      .addOption(
+        new Option(
+          '--servername <name>',
+          'connect with TLS, send this name as SNI, and verify it instead of the dialed host',
+        )
+          .argParser(parseNonEmpty)
+          .env('KVORUM_SERVERNAME'),
+      )
       .addOption(nameVariable === undefined ? clusterName : clusterName.env(nameVariable))
       .hook('preAction', (_command, called) => {
         applyNamedCluster(called);
-        const given = ['ca', 'cert', 'key'].find((name) => called.getOptionValueSource(name) === 'cli');
+        const given = ['ca', 'cert', 'key', 'servername'].find((name) => called.getOptionValueSource(name) === 'cli');
         if (given !== undefined && called.getOptionValue('endpoints') === undefined)
           throw new UsageError(`--${given} applies to a running cluster, so it needs --endpoints or --cluster-name`);
         if ((process.env['KVORUM_TOKEN'] ?? process.env['KVORUM_TOKEN_FILE']) !== undefined)
@@ -74,11 +83,16 @@ export function addCredentialFlags(command: Command, nameVariable?: string): Com
   );
 }
 
-/** `undefined` if no TLS file is given. */
-export function tlsOptionsFromFlags({ ca, cert, key }: CredentialFlags): TlsOptions | undefined {
-  return (ca ?? cert ?? key) === undefined
+/** `undefined` if no TLS option is given. */
+export function tlsOptionsFromFlags({
+  ca,
+  cert,
+  key,
+  servername,
+}: CredentialFlags): Record<keyof TlsOptions, string | undefined> | undefined {
+  return (ca ?? cert ?? key ?? servername) === undefined
     ? undefined
-    : { ca, cert, key, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] };
+    : { ca, cert, key, servername, passphrase: process.env['KVORUM_KEY_PASSPHRASE'] };
 }
 
 /** An option for a PEM file. `variable` is its environment variable. */
@@ -96,7 +110,13 @@ export function parseNonEmpty(text: string): string {
 /**
  * Environment variables with which kvorum in a child command connects to the same cluster in the same way.
  */
-export function connectionEnvVariables({ endpoints, ca, cert, key }: Omit<ClientFlags, 'timeout'>): NodeJS.ProcessEnv {
+export function connectionEnvVariables({
+  endpoints,
+  ca,
+  cert,
+  key,
+  servername,
+}: Omit<ClientFlags, 'timeout'>): NodeJS.ProcessEnv {
   const absolute = (file: string | undefined): string | undefined =>
     file === undefined || file.includes('-----BEGIN') ? file : resolve(file);
   return {
@@ -104,6 +124,7 @@ export function connectionEnvVariables({ endpoints, ca, cert, key }: Omit<Client
     KVORUM_CA: absolute(ca),
     KVORUM_CERT: absolute(cert),
     KVORUM_CERT_KEY: absolute(key),
+    KVORUM_SERVERNAME: servername,
     // The name has already been resolved into the variables above.
     KVORUM_CLUSTER_NAME: undefined,
   };

@@ -23,7 +23,8 @@ export interface UpstreamOptions {
   /** The host:port of the nodes to use at the moment. */
   readonly addresses: () => readonly string[];
   /** `ca`, `cert` and `key` are each a path or PEM text. Without this, connections are not encrypted. */
-  readonly tls?: { readonly [Name in 'ca' | 'cert' | 'key' | 'passphrase']?: string | undefined } | undefined;
+  readonly tls?:
+    { readonly [Name in 'ca' | 'cert' | 'key' | 'passphrase' | 'servername']?: string | undefined } | undefined;
   /** For requests without a token of their own. A function is called for each request. */
   readonly token?: string | (() => string | undefined) | undefined;
 }
@@ -54,7 +55,7 @@ export class Upstream {
     if (tls === undefined) return new Upstream(options, undefined);
     const [ca, cert, key] = (['ca', 'cert', 'key'] as const).map((name) => toPemOption(`--${name}`, tls[name]));
     const load = (): Promise<TlsCredentials> =>
-      readCredentials({ ca, cert, key, passphrase: tls.passphrase, servername: undefined });
+      readCredentials({ ca, cert, key, passphrase: tls.passphrase, servername: tls.servername });
     return new Upstream(options, new CredentialSource(await load(), load));
   }
 
