@@ -107,7 +107,7 @@ async function serveRequest(options: HttpOptions, request: IncomingMessage, resp
     respond(response, found, headers);
   };
   try {
-    const { handler, method } = findRoute(options.routes, path, request.method ?? '');
+    const { handler, method } = findRoute(options.routes, path, request);
     // Without a listener for `checkContinue`, Node has sent this already.
     if (options.apiMounts !== undefined && request.headers.expect !== undefined) response.writeContinue();
     const body = await readBody(request, options);
@@ -168,14 +168,22 @@ class HttpRejection extends Error {
   }
 }
 
+/** Go's gRPC client shows the content type of a response that is not gRPC, but not its body, so both have the cause. */
+function grpcOverHttp1Rejection(): HttpRejection {
+  const reason =
+    'gRPC needs HTTP/2, but this request arrived over HTTP/1.1: let the proxy pass TLS through, or offer only h2 in ALPN to the node';
+  return new HttpRejection(404, reason, { 'content-type': `text/plain; reason="${reason}"` });
+}
+
 interface Route {
   readonly method: HttpMethod;
   readonly handler: HttpHandler;
 }
 
-function findRoute(routes: HttpRoutes, path: string, method: string): Route {
+function findRoute(routes: HttpRoutes, path: string, { method = '', headers }: IncomingMessage): Route {
   const methods = routes[path];
   if (methods === undefined) {
+    if (/^application\/grpc(?:$|[+;])/.test(headers['content-type'] ?? '')) throw grpcOverHttp1Rejection();
     const paths = Object.keys(routes).join(', ');
     throw new HttpRejection(404, `${path.slice(0, shownPathLengthMax)} not found; available paths: ${paths}`);
   }
