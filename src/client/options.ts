@@ -64,9 +64,9 @@ export interface ConnectOptions {
    */
   readonly endpoints?: readonly string[] | undefined;
   /**
-   * Connect with TLS 1.2 or newer. Pass a function to renew certificates while the client runs. It is called
-   * at the start and before later connections: at most once a minute, or once a second after a failed
-   * handshake. Files are read again each time. If a renewed result is unusable, the client keeps its
+   * Connect with TLS 1.2 or newer. Regular files are read again before later connections: at most once a minute,
+   * or once a second after a failed handshake. They must still identify the same user and cluster. A function is
+   * called at those times too, and may return any credentials. If a renewed result is unusable, the client keeps its
    * credentials and emits a KvorumWarning. Default: no TLS, or `{}` with `wss://`.
    */
   readonly tls?: TlsOptions | (() => TlsOptions | Promise<TlsOptions>) | undefined;
