@@ -281,3 +281,28 @@ test('a dry run and a refused file write nothing, and an import writes under the
   await run('A=1\nB=2');
   expect(await stored()).toEqual(['app/A=1', 'app/B=2']);
 });
+
+describe('rows in JSON', () => {
+  const options = { keyColumn: 'id' };
+  const [first, second] = ['{"id":9007199254740993,"key":"}","value":[1.10,null]}', '{"id":"b","admin":false}'];
+
+  test.each([
+    ['a.json', `[${first},\r\n ${second}]`],
+    ['a.json', `${first}\n${second}`],
+    ['a.jsonl', `\ufeff${first}\r\n\r\n${second}\r\n`],
+    ['a.ndjson', `${first}\n${JSON.stringify(JSON.parse(second), undefined, 2)}\n`],
+  ])('keep their types in %s: %j', async (name, text) => {
+    expect(await read(name, text, options)).toEqual({ '9007199254740993': first, b: second });
+  });
+
+  test.each([
+    ['{"ID":1}', 'the row has no field "id"; its fields are "ID"'],
+    ['{"id":null}', 'the key column "id" must be text or a number'],
+    ['{"id":""}', 'the key column "id" is empty'],
+    ['{"id":"b"}', 'duplicate key "b", first on line 2'],
+    ['[7]', 'a row must be an object'],
+    ['{"id":1', 'invalid JSON'],
+  ])('are refused with the line of %s', async (row, message) => {
+    await expect(read('a.jsonl', `${first}\n${second}\n${row}`, options)).rejects.toThrow(`line 3: ${message}`);
+  });
+});

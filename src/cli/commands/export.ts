@@ -107,7 +107,11 @@ function addImportCommand(program: Command): void {
       '--prefix <prefix>',
       'put this before every key of the file; with --from-etcd, copy only the keys that begin with it',
     )
-    .option('--key-column <name>', 'for CSV: the column with the keys; each row becomes a JSON value', parseNonEmpty)
+    .option(
+      '--key-column <name>',
+      'for CSV and JSON rows: the column with the keys; each row becomes a JSON value',
+      parseNonEmpty,
+    )
     .option('--delimiter <character>', 'for CSV: the delimiter (default: a comma, semicolon, tab or |)', parseDelimiter)
     .option(
       '--document <number>',

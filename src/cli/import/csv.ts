@@ -74,7 +74,7 @@ export function* readCsv(text: string, options: CsvOptions, warn: WarnFunction):
   }
 }
 
-function checkKeyCell(cell: string, keyColumn: string, lineNumber: number): string {
+export function checkKeyCell(cell: string, keyColumn: string, lineNumber: number): string {
   if (isBlank(cell)) throw new FileError(lineNumber, `the key column ${quote(keyColumn)} is empty`);
   if (cell === cell.trim()) return cell;
   throw new FileError(lineNumber, `the key ${quote(cell)} starts or ends with white space; remove it`);

@@ -11,6 +11,7 @@ import { readCsv, type CsvOptions } from './csv.js';
 import { FileError, quote, type FileEntry, type WarnFunction } from './entries.js';
 import { readEnv } from './env.js';
 import type { ImportFormat } from './formats.js';
+import { readJsonRows } from './json-rows.js';
 import { parseJsonTree } from './json.js';
 import { flatten, type DocumentTree } from './tree.js';
 import { parseYamlTree, type YamlOptions } from './yaml.js';
@@ -63,6 +64,7 @@ function readEntries(text: string, options: DocumentOptions): Iterable<FileEntry
   if (text.startsWith('```')) throw new FileError(1, 'remove the Markdown code fence (```) around the data');
   if (format === 'env') return readEnv(text);
   if (format === 'csv') return readCsv(text, options, warn);
+  if (options.keyColumn !== undefined) return readJsonRows(text, options.keyColumn);
   const root = format === 'yaml' ? parseYamlTree(text, name, options, warn) : parseJsonTree(text);
   if (root === undefined) return [];
   if (format === 'consul') return readConsul(root, warn);

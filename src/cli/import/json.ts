@@ -11,7 +11,8 @@ type OpenContainer =
   | { readonly kind: 'list'; readonly lineNumber: number; readonly items: DocumentTree[] };
 
 /** Returns `undefined` for a file without data. */
-export function parseJsonTree(text: string): DocumentTree | undefined {
+export function parseJsonTree(text: string, linesBefore = 0): DocumentTree | undefined {
+  const firstLine = linesBefore + 1;
   const open: OpenContainer[] = [];
   let root: DocumentTree | undefined;
   let property = { name: '', lineNumber: 0 };
@@ -32,20 +33,23 @@ export function parseJsonTree(text: string): DocumentTree | undefined {
   visit(
     text,
     {
-      onObjectBegin: (_offset, _length, line) => begin({ kind: 'object', lineNumber: line + 1, fields: [] }),
-      onArrayBegin: (_offset, _length, line) => begin({ kind: 'list', lineNumber: line + 1, items: [] }),
+      onObjectBegin: (_offset, _length, line) => begin({ kind: 'object', lineNumber: line + firstLine, fields: [] }),
+      onArrayBegin: (_offset, _length, line) => begin({ kind: 'list', lineNumber: line + firstLine, items: [] }),
       onObjectEnd: end,
       onArrayEnd: end,
-      onObjectProperty: (name, _offset, _length, line) => void (property = { name, lineNumber: line + 1 }),
+      onObjectProperty: (name, _offset, _length, line) => void (property = { name, lineNumber: line + firstLine }),
       onLiteralValue: (value: unknown, offset, length, line) => {
         const source = text.slice(offset, offset + length);
         const json = typeof value === 'string' ? JSON.stringify(value) : source;
-        add({ kind: 'scalar', lineNumber: line + 1, value: typeof value === 'string' ? value : source, json });
+        add({ kind: 'scalar', lineNumber: line + firstLine, value: typeof value === 'string' ? value : source, json });
       },
       onError: (code, offset, length, line, column) => {
         const problem = printParseErrorCode(code).replace(/(?<!^)[A-Z]/g, ' $&');
         const near = length === 0 ? 'the end' : quote(text.slice(offset, offset + length));
-        throw new FileError(line + 1, `invalid JSON at column ${column + 1}, near ${near}: ${problem.toLowerCase()}`);
+        throw new FileError(
+          line + firstLine,
+          `invalid JSON at column ${column + 1}, near ${near}: ${problem.toLowerCase()}`,
+        );
       },
     },
     { allowTrailingComma: true, allowEmptyContent: true },

@@ -40,8 +40,11 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
   const { file, keyColumn, delimiter, documentNumber, prefix = new Uint8Array() } = options;
   const name = file === '-' ? 'stdin' : file;
   const format = options.format ?? (await detectFormat(options, name));
-  if (format !== 'csv' && (keyColumn ?? delimiter) !== undefined) {
-    throw new UsageError(`--key-column and --delimiter are for CSV, but ${name} is read as ${format}; see --format`);
+  if (format !== 'csv' && format !== 'json' && keyColumn !== undefined) {
+    throw new UsageError(`--key-column is for CSV and JSON, but ${name} is read as ${format}; see --format`);
+  }
+  if (format !== 'csv' && delimiter !== undefined) {
+    throw new UsageError(`--delimiter is for CSV, but ${name} is read as ${format}; see --format`);
   }
   if (format !== 'yaml' && documentNumber !== undefined) {
     throw new UsageError(`--document is for YAML, but ${name} is read as ${format}; see --format`);
@@ -74,6 +77,8 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
 async function detectFormat(options: ImportSourceOptions, name: string): Promise<ImportFormat> {
   const implied = formatFromOptions(options);
   const named = formatFromName(options.file) ?? implied ?? 'export';
+  // A table may have the columns of an export, so with a key column the first line does not decide.
+  if (options.keyColumn !== undefined && (named === 'json' || named === 'export')) return 'json';
   if (named === 'export') return named;
   if (!isFile(options.file)) return implied ?? 'export';
   try {
@@ -136,7 +141,9 @@ async function readWholeFile(options: ImportSourceOptions, name: string, sizeMiB
     for await (const chunk of openStream(options) as AsyncIterable<Buffer>) {
       chunks.push(chunk);
       if ((bytes += chunk.length) <= sizeMiBMax * 1_048_576) continue;
-      throw new UsageError(`${name} exceeds this format's limit of ${sizeMiBMax} MiB; split it, or use JSON lines`);
+      throw new UsageError(
+        `${name} exceeds this format's limit of ${sizeMiBMax} MiB; split it, or use JSON lines with "key" and "value"`,
+      );
     }
   } catch (error) {
     if (!(error instanceof Error) || !('syscall' in error)) throw error;

@@ -38,7 +38,8 @@ export function checkUniqueNames(fields: readonly Field[]): void {
 
 export function flatten(root: DocumentTree): Iterable<FileEntry> {
   if (root.kind === 'object') return flattenFields(root.fields, '');
-  const found = root.kind === 'list' ? 'a list' : 'a single value';
+  const found =
+    root.kind === 'list' ? 'a list; if it has the rows of a table in JSON, give --key-column' : 'a single value';
   throw new FileError(root.lineNumber, `expected an object of names and values, found ${found}`);
 }
 
@@ -50,7 +51,7 @@ function* flattenFields(fields: readonly Field[], prefix: string): Generator<Fil
   }
 }
 
-function toJson(tree: DocumentTree): string {
+export function toJson(tree: DocumentTree): string {
   if (tree.kind === 'scalar') return tree.json;
   if (tree.kind === 'list') return `[${tree.items.map(toJson).join(',')}]`;
   return `{${tree.fields.map(({ name, value }) => `${JSON.stringify(name)}:${toJson(value)}`).join(',')}}`;
