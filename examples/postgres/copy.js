@@ -4,6 +4,9 @@ import { kv, pool, report } from './common.js';
 
 const prefix = 'users/';
 
+/** From schema version 2, a collection's value has a header of four bytes, which a text column cannot hold. */
+const withoutHeader = (text) => (text.startsWith('\0kv') ? text.slice(4) : text);
+
 /** Saves whole revisions together with their position. Fails if another instance has moved the position. */
 async function save(batches, previousRevision) {
   const sql = await pool.connect();
@@ -20,7 +23,8 @@ async function save(batches, previousRevision) {
     for (const { keyText, entry } of batches.flatMap(({ events }) => events)) {
       const id = keyText.slice(prefix.length);
       await sql.query('DELETE FROM users_copy WHERE id = $1', [id]);
-      if (entry !== undefined) await sql.query('INSERT INTO users_copy VALUES ($1, $2)', [id, entry.text()]);
+      if (entry !== undefined)
+        await sql.query('INSERT INTO users_copy VALUES ($1, $2)', [id, withoutHeader(entry.text())]);
     }
     await sql.query('COMMIT');
     sql.off('error', report).release();

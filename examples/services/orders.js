@@ -76,7 +76,9 @@ async function observer() {
 async function placeOrder(userId) {
   const user = users.get(`users/${userId}`);
   if (user === undefined) return [404, { detail: 'unknown user' }];
-  const [id, { email }] = [randomUUID(), JSON.parse(user.value)];
+  // From schema version 2, a collection puts a header of four bytes before the JSON.
+  const json = user.value.startsWith('\0kv') ? user.value.slice(4) : user.value;
+  const [id, { email }] = [randomUUID(), JSON.parse(json)];
   const { status, body } = await call('/txn', {
     method: 'POST',
     headers: { 'Content-Type': 'application/json', 'Idempotency-Key': id },

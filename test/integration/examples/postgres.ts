@@ -42,7 +42,7 @@ export function postgresSuite(rig: Rig, path: string): void {
     rig.start(command, environment);
     rig.start(command, environment);
     await untilRows('1=a,2=a');
-    await rig.kv.batch([{ delete: 'users/1' }, { put: 'users/2', value: 'b' }]);
+    await rig.kv.batch([{ delete: 'users/1' }, { put: 'users/2', value: '\0kv\x02b' }]);
     await untilRows('2=b');
     await rig.killAll();
     await rig.kv.delete('users/2');
