@@ -30,7 +30,7 @@ export const errorCodes = {
    * A condition failed, and nothing was changed. After `ifRevision` or `ifAbsent`, the error is a
    * `ConflictError` with the entry in `current`. After `transact` (every attempt conflicted) or `undo` (a key
    * was written since), `details.changed` lists the keys. If a call only lost races with other writers, `details.reason`
-   * is `contention`, and the error is retryable.
+   * is `contention`, and the error is retryable. It is `duplicate` if a unique index refused the write.
    */
   CONFLICT: { retryable: false },
   /** An argument is invalid. The message names it and says why. */
@@ -109,7 +109,7 @@ export const errorCodes = {
   DIVERGED: { retryable: false },
   /** A file operation failed. The message names the file, offset and errno. */
   DISK: { retryable: false },
-  /** The cluster file, a flag, an environment variable or a TLS file is invalid. The message says which. */
+  /** The cluster file, a flag, an environment variable or a TLS file is invalid, or an index has not been built. The message says which. */
   CONFIG: { retryable: false },
   /** A bug in kvorum. Please report it. */
   INTERNAL: { retryable: false },

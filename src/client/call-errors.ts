@@ -128,7 +128,10 @@ export function connectError(
 }
 
 /** The error for a write whose condition did not hold. */
-export function conflictError(operation: ClientOperation, response: WriteResponse): ConflictError {
+export function conflictError(
+  operation: ClientOperation,
+  response: Pick<WriteResponse, 'revision' | 'current'>,
+): ConflictError {
   const current = response.current === undefined ? undefined : new Entry(response.current);
   const wanted = operationTraits(operation).condition(operation)?.revision;
   const found = current === undefined ? 'the key does not exist' : `the key is at revision ${current.modRevision}`;

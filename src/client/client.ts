@@ -26,6 +26,7 @@ import { deleteInParts } from './delete-in-parts.js';
 import type { ClientEngine, RequestSubmitter } from './engine/engine.js';
 import type { ClientEvents } from './engine/env.js';
 import type { EngineResponses, EngineCallback, EngineRequest, RequestKind } from './engine/requests.js';
+import { asOfEmptyStore } from './empty-store.js';
 import { Entry } from './entry.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
@@ -91,6 +92,7 @@ import { requireLeaderAddress, readStatus } from './status.js';
 import type { TransactCalls } from './transactions/attempt.js';
 import { ConflictQueues } from './transactions/conflict-queues.js';
 import { buildIncrement } from './transactions/increment.js';
+import { recordIfOutsideWrite } from './transactions/outside-writes.js';
 import { transact } from './transactions/transact.js';
 import { collectTtls, findLimitErrorWithLeases, parseExpiry, withLeases } from './transactions/ttl-steps.js';
 import type {
@@ -370,16 +372,18 @@ export class KvorumClient implements Kvorum {
   async history(key: BytesLike, options: HistoryOptions = check.noOptions): Promise<readonly Change[]> {
     const given = check.checkOptions(options, 'history');
     const { revision } = given;
-    const from = revision === undefined ? 0 : check.checkRevision(revision, 'revision', 1);
+    const from = revision === undefined ? 0 : check.checkRevision(revision, 'revision', 0);
     const limit = check.checkChangesLimit(given.limit, 100);
-    return readKeyHistory(createHistoryCalls(this.#requester, given), check.checkKey(key), from, limit);
+    const keyBytes = check.checkKey(key);
+    return revision === 0 ? [] : readKeyHistory(createHistoryCalls(this.#requester, given), keyBytes, from, limit);
   }
 
   async diff(from: Revision, to?: Revision, options: DiffOptions = check.noOptions): Promise<readonly Difference[]> {
     const given = check.checkOptions(options, 'diff');
     const first = check.checkRevision(from, 'from', 0);
-    const last = to === undefined ? 0 : check.checkRevision(to, 'to', Math.max(1, first));
-    return diff(createHistoryCalls(this.#requester, given), check.checkRange(given), first, last);
+    const last = to === undefined ? 0 : check.checkRevision(to, 'to', first);
+    const span = check.checkRange(given);
+    return to === 0 ? [] : diff(createHistoryCalls(this.#requester, given), span, first, last);
   }
 
   async undo(revision: Revision, options: UndoOptions = check.noOptions): Promise<UndoResult> {
@@ -444,7 +448,7 @@ export class KvorumClient implements Kvorum {
 
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
     const given = check.checkOptions(options, 'compact');
-    await this.#write({ kind: 'compact', revision: check.checkRevision(revision, 'revision', 1) }, given);
+    if (check.checkRevision(revision, 'revision', 0) > 0) await this.#write({ kind: 'compact', revision }, given);
   }
 
   async raiseRevision(revision: Revision, options: WriteOptions = check.noOptions): Promise<Revision> {
@@ -711,6 +715,11 @@ export class KvorumClient implements Kvorum {
         this.#callOrThrow<'get'>(buildGetAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>
         this.#callOrThrow<'range'>({ kind: 'range', ...page, ...readFieldsAtRevision(revision) }, within(timeLeftMs)),
+      readTransaction: (operation, revision, timeLeftMs) =>
+        this.#callOrThrow<'readTransaction'>(
+          { kind: 'readTransaction', operation, ...readFieldsAtRevision(revision) },
+          within(timeLeftMs),
+        ),
       isWithinLimits: (operation) => findLimitErrorWithLeases(operation, guard) === undefined,
       commit: (operation, timeLeftMs) => this.#commit(operation, { timeoutMs: timeLeftMs, signal, guard: given.guard }),
       commitIgnoringAbort: (operation, limitMs) => this.#commit(operation, { timeoutMs: limitMs, guard: given.guard }),
@@ -785,7 +794,8 @@ export class KvorumClient implements Kvorum {
       else submitAbortable(this.#submitter, request, timeoutMs, signal, resolve as EngineCallback);
     });
     if (isTraced()) traceRequest(request, pending);
-    return pending;
+    recordIfOutsideWrite(request);
+    return (options as ReadOptions).revision === 0 ? pending.then(asOfEmptyStore) : pending;
   }
 }
 

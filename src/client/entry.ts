@@ -5,6 +5,7 @@ import { asBuffer, copyBytes, toUnpooledBytes, type ByteString } from '../base/b
 import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, Revision } from '../kv/commands.js';
 import { printableBytes } from './printable.js';
+import { hasVersionMarker, versionMarker } from './version-header.js';
 
 const nonAsciiPattern = /[\x80-\xff]/;
 
@@ -56,7 +57,11 @@ export class Entry {
     try {
       return JSON.parse(this.text()) as T;
     } catch (error) {
-      const message = `the value of key ${JSON.stringify(this.keyText)} is not JSON; use text() or value`;
+      // Skipping the header would let code that knows only the old schema overwrite a newer value.
+      const advice = hasVersionMarker(this.value)
+        ? `it begins with the four-byte header of schema version ${this.value[versionMarker.length]}, so read it through a collection with that version`
+        : 'use text() or value';
+      const message = `the value of key ${JSON.stringify(this.keyText)} is not JSON; ${advice}`;
       throw new KvorumError('INVALID_ARGUMENT', message, { cause: error });
     }
   }

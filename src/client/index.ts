@@ -22,9 +22,25 @@ export type {
   CollectionScope,
   CollectionView,
   CollectionWatch,
+  IndexedCollection,
+  IndexedCollectionScope,
   WithIds,
   WithPrevious,
 } from './collections/types.js';
+export type {
+  IndexDefinition,
+  IndexDefinitions,
+  IndexDuplicate,
+  IndexKey,
+  IndexKeyOf,
+  IndexLookup,
+  IndexPage,
+  IndexPageOptions,
+  IndexPart,
+  IndexSelection,
+  ReindexResult,
+  UniqueIndexName,
+} from './collections/indexes/types.js';
 export type { ClientEvents, ConnectedNode } from './engine/env.js';
 export type { ClientLimits } from './engine/limits.js';
 export type {

@@ -20,7 +20,7 @@ export { formatKey } from './call-errors.js';
 export { warnOfCallbacks } from './callbacks.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
-export { hasVersionMarker } from './collections/value-format.js';
+export { hasVersionMarker } from './version-header.js';
 export type { Connection } from './engine/connection.js';
 export { ClientEngine, type RequestSubmitter } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';

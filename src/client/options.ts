@@ -120,12 +120,12 @@ export interface ReadOptions extends CallOptions {
   /** How fresh the result must be. Default `linearizable`. */
   readonly consistency?: ConsistencyLevel | undefined;
   /**
-   * Read the store as of this revision. At least 1; default: the latest. A revision that does not exist yet
+   * Read the store as of this revision. 0 is the empty store; default: the latest. A revision that does not exist yet
    * fails with FUTURE_REVISION.
    */
   readonly revision?: Revision | undefined;
   /**
-   * Wait until the node has reached this revision, or fail with TIMEOUT or UNAVAILABLE. At least 1. Default
+   * Wait until the node has reached this revision, or fail with TIMEOUT or UNAVAILABLE. Default
    * for the weaker consistency levels: the latest revision that this client has written or read.
    */
   readonly minRevision?: Revision | undefined;
@@ -382,7 +382,7 @@ export interface LeaderOptions {
 export interface HistoryOptions extends CallOptions {
   /** The maximum number of changes. 1 to 10,000; default 100. */
   readonly limit?: number | undefined;
-  /** Start from the key's state at this revision and go backwards. At least 1; default: the latest. */
+  /** Start from the key's state at this revision and go backwards. Default: the latest. */
   readonly revision?: Revision | undefined;
 }
 
@@ -488,6 +488,11 @@ export interface CollectionOptions<Value, Input = Value> {
    * value is unchanged until it is next written. Required from version 2.
    */
   readonly upgrade?: ((old: unknown, version: number) => Input) | undefined;
+  /**
+   * Converts a value to the preceding version, without modifying it. The collection then reads `version`, but still writes
+   * the preceding one. A write fails with INVALID_ARGUMENT if `upgrade` would not restore its value.
+   */
+  readonly downgrade?: ((value: Value) => unknown) | undefined;
 }
 
 /** The valid field names of an options object. */
@@ -624,7 +629,7 @@ export const optionNames = {
   reached: fieldNames<CallOptions>(callOptionNames),
   live: fieldNames<LiveOptions>({ ...watchSelectionNames, ...callOptionNames }),
   changesSince: fieldNames<ChangesSinceOptions>({ key: true, limit: true, ...rangeSelectionNames, ...callOptionNames }),
-  collection: fieldNames<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true }),
+  collection: fieldNames<CollectionOptions<unknown>>({ codec: true, version: true, upgrade: true, downgrade: true }),
   revisionAt: fieldNames<CallOptions>(callOptionNames),
   compact: fieldNames<WriteOptions>(writeOptionNames),
   raiseRevision: fieldNames<WriteOptions>(writeOptionNames),

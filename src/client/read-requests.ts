@@ -69,7 +69,7 @@ export function buildReadFields(options: ReadOptions): Omit<EngineGet, 'kind' | 
 }
 
 function revisionOrNone(given: Revision | undefined, name: string): Revision {
-  return given === undefined ? 0 : check.checkRevision(given, name, 1);
+  return given === undefined ? 0 : check.checkRevision(given, name, 0);
 }
 
 function readFromOrDefault({ readFrom }: ReadOptions): ReadFrom {

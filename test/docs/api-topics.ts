@@ -29,6 +29,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic('Handle errors', 'KvorumError', /Error|^Outcome$/),
     topic('Run transactions', 'Transactions TransactionScope', /Transact|Step|^(Batch|Increment|Compare|Wanted)/),
     topic('Store typed values', 'Collections Collection', /Collection|Schema|Codec|^With/),
+    topic('Find records by their fields', 'IndexedCollection IndexedCollectionScope', /Index|^Reindex/),
     topic('Watch for changes', 'Watches Watch', /^(Watch|Live|Changes)/),
     topic('Expire keys', 'Leases Lease', /^(Lease|Regist|KeyTtl|SetTtl|PutExpiry)/),
     topic('Lock, elect and queue', 'Locks Lock', /Lock|^(Lead|Term|Guard|Barrier|Queue|Job|Take)/),

@@ -8,6 +8,7 @@ import { credentialMutants } from './credentials.js';
 import { consoleMutants } from './console.js';
 import { bufferPoolMutants } from './buffer-pool.js';
 import { certificateMutants } from './certificates.js';
+import { indexMutants } from './indexes.js';
 import { clientCallMutants } from './client-calls.js';
 import { conflictQueueMutants } from './conflict-queues.js';
 import { compactionMutants } from './compaction.js';
@@ -83,6 +84,7 @@ export const mutants: readonly Mutant[] = [
   ...serviceMutants,
   ...readLevelMutants,
   ...clientCallMutants,
+  ...indexMutants,
   ...conflictQueueMutants,
   ...transactionMutants,
   ...compactionMutants,

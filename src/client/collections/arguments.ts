@@ -10,7 +10,7 @@ export function createValueFormat<Value, Input>(
   schema: StandardSchema<Input, Value>,
   options: CollectionOptions<Value, Input>,
 ): ValueFormat<Value, Input> {
-  const { codec, version = 1, upgrade } = options;
+  const { codec, version = 1, upgrade, downgrade } = options;
   // An invalid schema may be any value, including `undefined`.
   const standard = check.readUntrustedObject('schema', () => (schema as typeof schema | undefined)?.['~standard']);
   if (standard?.version !== 1 || typeof standard.validate !== 'function') {
@@ -28,7 +28,9 @@ export function createValueFormat<Value, Input>(
       'upgrade must be a function if version is 2 or more, and must be absent for version 1',
     );
   }
-  return new ValueFormat(schema, resolveCodec(codec), version, upgrade);
+  if (downgrade !== undefined && (version === 1 || typeof downgrade !== 'function'))
+    throw check.invalidArgumentError('downgrade must be a function, and needs a version of 2 or more');
+  return new ValueFormat(schema, resolveCodec(codec), version, upgrade, downgrade);
 }
 
 function resolveCodec<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {

@@ -2,7 +2,7 @@
 // and decodes values. The client handles errors and retries. A collection must never touch a key outside its
 // prefix.
 
-import { fromByteString, prefixEnd, type ByteString } from '../../base/bytes.js';
+import { fromByteString, prefixEnd, toBytes, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import * as check from '../arguments.js';
 import { warnOfCallbacks } from '../callbacks.js';
@@ -31,6 +31,8 @@ import type { RangeStep, TransactionScope } from '../transactions/types.js';
 import { parseRanges } from '../watch/arguments.js';
 import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
+import { IndexedCollectionClient, type IndexedSource } from './indexes/indexed-collection.js';
+import type { IndexDefinitions } from './indexes/types.js';
 import type { ValueFormat } from './value-format.js';
 import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
@@ -40,6 +42,7 @@ import type {
   CollectionScope,
   CollectionView,
   CollectionWatch,
+  IndexedCollection,
   WithIds,
   WithPrevious,
 } from './types.js';
@@ -55,12 +58,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>) {
     this.#client = client;
     this.#format = format;
-    this.#prefixBytes = check.checkKey(prefix, 'prefix');
-    if (typeof prefix !== 'string' || alphanumericEndPattern.test(prefix)) {
-      throw check.invalidArgumentError(
-        `prefix must be text that ends in a separator, such as 'users/', not ${check.describeArgument(prefix)}; otherwise it would also match unrelated keys`,
-      );
-    }
+    this.#prefixBytes = checkPrefix(prefix, 'prefix', 'users/');
     this.prefix = prefix;
   }
 
@@ -186,6 +184,25 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     };
   }
 
+  indexed<Indexes extends IndexDefinitions<Value>>(
+    prefix: string,
+    indexes: Indexes,
+  ): IndexedCollection<Value, Input, Indexes> {
+    checkPrefix(prefix, 'the index prefix', 'users-by/');
+    const source: IndexedSource<Value, Input> = {
+      client: this.#client,
+      plain: this,
+      keyOf: (id) => this.#idToKey(id),
+      encode: (operation, id, value, lease) => {
+        const key = this.#idToKey(id);
+        rejectLockKey(key, lease);
+        const bytes = check.checkValue(this.#format.encode(operation, key, value));
+        return { bytes, value: this.#format.decode({ key: toBytes(key), value: bytes }) };
+      },
+    };
+    return new IndexedCollectionClient(source, prefix, indexes);
+  }
+
   entryOf(stored: Entry): CollectionEntry<Value> {
     return this.#entryConverter(false)(stored);
   }
@@ -244,9 +261,17 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 }
 
-warnOfCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'entryOf']);
+warnOfCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'indexed', 'entryOf']);
 
 const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
+
+function checkPrefix(prefix: string, name: string, example: string): ByteString {
+  const bytes = check.checkKey(prefix, name);
+  if (typeof prefix === 'string' && !alphanumericEndPattern.test(prefix)) return bytes;
+  throw check.invalidArgumentError(
+    `${name} must be text that ends in a separator, such as '${example}', not ${check.describeArgument(prefix)}; otherwise it would also match unrelated keys`,
+  );
+}
 
 /**
  * Throws if the key would look like a lock key. Such an entry would be stored, but every read of the

@@ -22,6 +22,16 @@ import type {
 import type { PutExpiry, RangeStep, TransactionScope } from '../transactions/types.js';
 import type { LiveChanges, LiveView, Watch, WatchBatch } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
+import type {
+  IndexDefinitions,
+  IndexKeyOf,
+  IndexLookup,
+  IndexPage,
+  IndexPageOptions,
+  IndexSelection,
+  ReindexResult,
+  UniqueIndexName,
+} from './indexes/types.js';
 
 /**
  * The client's options with ids and id prefixes in place of keys. With no selection they cover the whole
@@ -174,6 +184,130 @@ export interface Collection<Value, Input = Value> {
    * ```
    */
   entryOf(stored: Entry): CollectionEntry<Value>;
+  /**
+   * Returns this collection with indexes, whose entries are stored under `prefix`. That prefix must not overlap the
+   * collection's. Only writes through the result maintain the indexes. Throws INVALID_ARGUMENT.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { name: { key: (user) => [user.name], unique: true } });
+   * await indexed.put('ada', { name: 'Ada', age: 36 });
+   * ```
+   */
+  indexed<Indexes extends IndexDefinitions<Value>>(
+    prefix: string,
+    indexes: Indexes,
+  ): IndexedCollection<Value, Input, Indexes>;
+}
+
+/**
+ * A collection whose records can be found by their fields. Each write is a transaction that also changes the index entries,
+ * and fails as `transact` does. A duplicate in a unique index fails with CONFLICT, whose `details` have `reason: 'duplicate'`,
+ * the index and the holder. A query of an index that has not been built fails with CONFIG, unless the collection is empty.
+ * In queries, `reindex` and `dropIndex`, `timeoutMs` applies to each request.
+ */
+export interface IndexedCollection<Value, Input, Indexes> extends Omit<
+  Collection<Value, Input>,
+  'delete' | 'in' | 'indexed'
+> {
+  /**
+   * Finds the record with a key of a unique index. Fails with INVALID_VALUE if that record is invalid.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { name: { key: (user) => [user.name], unique: true } });
+   * console.log((await indexed.getBy('name', 'Ada'))?.id);
+   * ```
+   */
+  getBy<Name extends UniqueIndexName<Indexes>>(
+    name: Name,
+    key: IndexLookup<IndexKeyOf<Indexes[Name]>>,
+    options?: ReadOptions,
+  ): Promise<CollectionEntry<Value> | undefined>;
+  /**
+   * Reads one page of records in the order of an index, at one revision.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { age: { key: (user) => [user.age] } });
+   * const { entries, next } = await indexed.page('age', { start: 18, limit: 20 });
+   * ```
+   */
+  page<Name extends keyof Indexes & string>(
+    name: Name,
+    options?: IndexSelection<IndexKeyOf<Indexes[Name]>> & IndexPageOptions & ReadOptions,
+  ): Promise<IndexPage<Value>>;
+  /**
+   * Iterates over the records in the order of an index, at one revision. Fails with INVALID_VALUE at an invalid record.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { age: { key: (user) => [user.age] } });
+   * for await (const { id } of indexed.rangeBy('age', { reverse: true })) console.log(id);
+   * ```
+   */
+  rangeBy<Name extends keyof Indexes & string>(
+    name: Name,
+    options?: IndexSelection<IndexKeyOf<Indexes[Name]>> & IndexPageOptions & ReadOptions,
+  ): CollectionRange<Value>;
+  /**
+   * Deletes one record and its index entries.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { age: { key: (user) => [user.age] } });
+   * await indexed.delete('ada');
+   * ```
+   */
+  delete(id: string, options?: DeleteOptions): Promise<WithPrevious<DeleteResult, Value>>;
+  /**
+   * Binds the collection to the scope of a `transact` function. Its writes read first, so they must be awaited.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { age: { key: (user) => [user.age] } });
+   * await kv.transact(async (tx) => await indexed.in(tx).put('ada', { name: 'Ada', age: 36 }));
+   * ```
+   */
+  in(scope: TransactionScope): IndexedCollectionScope<Value, Input, Indexes>;
+  /**
+   * Builds or repairs all declared indexes, beside running writers. It reads every record and entry, and writes only what
+   * is missing or stale, so a call after a crash keeps the earlier work. Fails with CONFLICT if an index is dropped meanwhile.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { name: { key: (user) => [user.name], unique: true } });
+   * const { duplicates } = await indexed.reindex();
+   * ```
+   */
+  reindex(options?: CallOptions): Promise<ReindexResult>;
+  /**
+   * Deletes an index, which need not be declared. Remove it from all writers first, or they add entries again.
+   * Repeat the call if it was interrupted.
+   *
+   * @example
+   * ```ts
+   * await users.indexed('users-by/', {}).dropIndex('age');
+   * ```
+   */
+  dropIndex(name: string, options?: CallOptions): Promise<void>;
+}
+
+/** An `IndexedCollection` inside a transaction. Its queries see the transaction's own writes. */
+export interface IndexedCollectionScope<Value, Input, Indexes> extends Pick<
+  CollectionScope<Value, Input>,
+  'get' | 'range'
+> {
+  getBy<Name extends UniqueIndexName<Indexes>>(
+    name: Name,
+    key: IndexLookup<IndexKeyOf<Indexes[Name]>>,
+  ): Promise<CollectionEntry<Value> | undefined>;
+  page<Name extends keyof Indexes & string>(
+    name: Name,
+    options?: IndexSelection<IndexKeyOf<Indexes[Name]>> & IndexPageOptions,
+  ): Promise<Omit<IndexPage<Value>, 'revision'>>;
+  put(id: string, value: Input, options?: PutExpiry): Promise<void>;
+  delete(id: string): Promise<void>;
 }
 
 /**

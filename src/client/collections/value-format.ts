@@ -1,21 +1,15 @@
 // Converts a collection's values to and from bytes, using its schema, codec and version. A value that would
 // not read back as it was written is rejected.
 
-import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
+import { toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError, type ErrorCode } from '../../base/errors.js';
 import { describeArgument, checkValue } from '../arguments.js';
 import { withKeyContext } from '../call-errors.js';
 import type { Entry } from '../entry.js';
+import { hasVersionMarker, versionMarker, withVersionMarker } from '../version-header.js';
 import type { AmbiguousCodec, Codec } from './codecs.js';
 import { findDifference, type RoundTripDifference } from './difference.js';
 import { ValidationError, SchemaThrewError, validateValue, type StandardSchema } from './schema.js';
-
-/**
- * The prefix of stored values of version 2 and above. One version byte follows it. No JSON, protobuf or
- * multi-byte MessagePack value starts with these bytes. A text or raw value that does start with them gets
- * the marker even in version 1.
- */
-const versionMarker = '\0kv';
 
 /** Keeps the version byte in ASCII, so that a marked text value is still valid text. */
 export const versionMax = 127;
@@ -27,17 +21,22 @@ export class ValueFormat<Value, Input> {
   readonly #codec: Codec<Value> | AmbiguousCodec;
   readonly #version: number;
   readonly #upgrade: UpgradeFunction<Input> | undefined;
+  readonly #downgrade: ((value: Value) => unknown) | undefined;
+  readonly #writtenVersion: number;
 
   constructor(
     schema: StandardSchema<Input, Value>,
     codec: Codec<Value> | AmbiguousCodec,
     version: number,
     upgrade: UpgradeFunction<Input> | undefined,
+    downgrade?: (value: Value) => unknown,
   ) {
     this.#schema = schema;
     this.#codec = codec;
     this.#version = version;
     this.#upgrade = upgrade;
+    this.#downgrade = downgrade;
+    this.#writtenVersion = downgrade === undefined ? version : version - 1;
   }
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
@@ -46,14 +45,14 @@ export class ValueFormat<Value, Input> {
     let body: string | Uint8Array;
     try {
       output = validateValue(this.#schema, value);
-      body = this.#codec.encode(output);
+      body = this.#codec.encode(this.#downgrade === undefined ? output : (this.#downgrade(output) as Value));
     } catch (error) {
       const messagePrefix =
         error instanceof ValidationError || error instanceof SchemaThrewError ? '' : 'the value cannot be encoded: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
     this.#checkRoundTrip(operation, key, output, checkValue(body));
-    return this.#version === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#version);
+    return this.#writtenVersion === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#writtenVersion);
   }
 
   /**
@@ -62,8 +61,13 @@ export class ValueFormat<Value, Input> {
    */
   #checkRoundTrip(operation: string, key: string, written: Value, body: Uint8Array): void {
     try {
-      const difference = findDifference(written, this.#validate(this.#codec.decode(body)));
-      if (difference !== undefined) throw new ValidationError([{ message: describeDifference(difference) }]);
+      const difference = findDifference(written, this.#decodeValue(body, this.#writtenVersion));
+      if (difference === undefined) return;
+      const advice =
+        this.#downgrade === undefined
+          ? 'use a codec that can hold the value, and a schema that leaves its own output unchanged'
+          : `until downgrade is removed, write only what version ${this.#writtenVersion} can hold`;
+      throw new ValidationError([{ message: `${describeDifference(difference)}; ${advice}` }]);
     } catch (error) {
       const messagePrefix = 'the value would not read back as written, after decoding and validating it again: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
@@ -71,7 +75,7 @@ export class ValueFormat<Value, Input> {
   }
 
   /** Throws INVALID_VALUE. */
-  decode({ key, value }: Entry): Value {
+  decode({ key, value }: Pick<Entry, 'key' | 'value'>): Value {
     try {
       return this.#decodeVersioned(value);
     } catch (error) {
@@ -115,25 +119,13 @@ export class ValueFormat<Value, Input> {
 
 function describeDifference({ path, writtenValue, readValue }: RoundTripDifference): string {
   const part = path.length === 0 ? 'it' : path.join('.');
-  return `${part} is written as ${describeValue(writtenValue)} and read as ${describeValue(readValue)}; use a codec that can hold the value, and a schema that leaves its own output unchanged`;
+  return `${part} is written as ${describeValue(writtenValue)} and read as ${describeValue(readValue)}`;
 }
 
 function describeValue(value: unknown): string {
   if (typeof value !== 'object' || value === null)
     return typeof value === 'bigint' ? `${value}n` : describeArgument(value);
   return `an instance of ${(value.constructor as { name?: string } | undefined)?.name ?? 'Object'}`;
-}
-
-export function hasVersionMarker(body: string | Uint8Array): boolean {
-  if (body.length <= versionMarker.length) return false;
-  if (typeof body === 'string') return body.startsWith(versionMarker);
-  // Fast path: few values start with a zero byte.
-  return body[0] === 0 && toByteString(body.subarray(0, versionMarker.length)) === versionMarker;
-}
-
-function withVersionMarker(body: string | Uint8Array, version: number): string | Uint8Array {
-  const head = versionMarker + String.fromCharCode(version);
-  return typeof body === 'string' ? head + body : concatBytes([toBytes(head), body]);
 }
 
 function valueError(

@@ -47,6 +47,7 @@ export interface TransactCalls {
   /** `revision` 0 reads the newest revision. */
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
   range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeResponse>;
+  readTransaction(operation: TransactionOperation, revision: Revision, timeoutMs: number): Promise<TransactionResponse>;
   /** Whether `commit` would accept the size of `operation`, once it has added the guard and the leases. */
   isWithinLimits(operation: TransactionOperation): boolean;
   commit(operation: TransactionOperation, timeoutMs: number): Promise<TransactionResponse>;
@@ -127,6 +128,7 @@ export class TransactionAttempt implements TransactionScope {
         readCount: this.readRevisionByKey.size + this.spansRead.length,
       }),
       hasWritten: (key) => buffer.writes.has(check.checkKey(key)),
+      readTogether: (keys, prefixes) => this.trackRead(() => this.readTogether(keys, prefixes)),
       delayCommitUntil: (condition) => {
         condition.catch(() => undefined);
         this.commitPrerequisites.push(condition);
@@ -142,6 +144,13 @@ export class TransactionAttempt implements TransactionScope {
   /** Whether `commit` sends a request. A read-only attempt saw one snapshot and needs no validation. */
   get needsCommitRequest(): boolean {
     return this.buffer.operationCount > 0 && !this.isDetached;
+  }
+
+  hasRead(key: ByteString): boolean {
+    return (
+      this.readRevisionByKey.has(key) ||
+      this.spansRead.some(({ start, end }) => key >= start && (end === undefined || key < end))
+    );
   }
 
   /** The keys that were both read and written. */
@@ -215,22 +224,49 @@ export class TransactionAttempt implements TransactionScope {
     return this.state === 'unawaited';
   }
 
-  private async getEntry(key: BytesLike): Promise<Entry | undefined> {
+  private async readTogether(keys: readonly string[], prefixes: readonly string[]): Promise<Map<string, Entry[]>> {
+    const operation = toTransactionOperation({
+      success: [...keys.map((get) => ({ get })), ...prefixes.map((prefix) => ({ range: { prefix } }))],
+    });
+    const response = await this.readAtPinnedRevision((revision) =>
+      this.context.calls.readTransaction(operation, revision, this.timeLeftMs()),
+    ).catch((error: unknown) => {
+      // Separate reads have higher limits.
+      if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
+    });
+    const found = new Map<string, Entry[]>();
+    for (const [at, name] of [...keys, ...prefixes].entries()) {
+      const result = response?.results[at];
+      const fetched = result?.more === false ? result.records : undefined;
+      const entries =
+        at < keys.length ? [await this.getEntry(name, fetched)] : await this.getEntries({ prefix: name }, fetched);
+      found.set(
+        name,
+        entries.filter((entry) => entry !== undefined),
+      );
+    }
+    return found;
+  }
+
+  /** Here and in `getEntries`, `fetched` has the stored records if they have already been read. */
+  private async getEntry(key: BytesLike, fetched?: readonly KeyRecord[]): Promise<Entry | undefined> {
     const keyBytes = check.checkKey(key);
     const write = this.buffer.writes.get(keyBytes);
-    const record = await this.read(keyBytes);
+    const record = fetched === undefined ? await this.read(keyBytes) : fetched[0];
+    this.readRevisionByKey.set(keyBytes, record?.modRevision ?? 0);
     if (write === undefined) return record === undefined ? undefined : new Entry(record);
     const value = valueAfterWrite(keyBytes, write, record?.value);
     return value === undefined ? undefined : uncommittedEntry(keyBytes, value, record);
   }
 
-  private async getEntries(selection: RangeStep['range']): Promise<Entry[]> {
+  private async getEntries(selection: RangeStep['range'], fetched?: readonly KeyRecord[]): Promise<Entry[]> {
     const { start, end, limit, reverse, keysOnly } = parseRangeStep(selection, 'the range');
     const written = new Map(this.buffer.writes);
     const own = [...written].filter(([key]) => key >= start && (end === undefined || key < end));
     const deleted = own.filter(([, write]) => write.kind === 'delete');
     const wanted = Math.min(limit + deleted.length, Number.MAX_SAFE_INTEGER);
-    const records = await this.readSpan({ start, end, limit: wanted, reverse, keysOnly });
+    if (fetched !== undefined) this.spansRead.push({ start, end });
+    const records = fetched ?? (await this.readSpan({ start, end, limit: wanted, reverse, keysOnly }));
     const entries = records.filter(({ key }) => !written.has(key)).map((record) => new Entry(record));
     for (const [key, write] of own) {
       if (write.kind === 'delete') continue;
@@ -352,9 +388,7 @@ export class TransactionAttempt implements TransactionScope {
       (revision) => this.context.calls.get(key, revision, this.timeLeftMs()),
       ({ revision, record }, pinned) => revision > pinned && record !== undefined && record.modRevision <= pinned,
     );
-    const record = response?.record;
-    this.readRevisionByKey.set(key, record?.modRevision ?? 0);
-    return record;
+    return response?.record;
   }
 
   private async readSpan(query: PageQuery): Promise<KeyRecord[]> {

@@ -1,7 +1,8 @@
-// Internal API through which `kvorum/kit` controls a `transact` call: it can set savepoints, and can send the
-// commit itself.
+// Internal API through which `kvorum/kit` and indexes control a `transact` call: they can set savepoints, combine
+// reads, and send the commit themselves.
 
 import * as check from '../arguments.js';
+import type { Entry } from '../entry.js';
 import type { Transaction, TransactionResult, TransactionScope } from './types.js';
 
 /** `results` are those of the extra steps. Reading them throws RESULT_GONE if history was compacted. */
@@ -31,6 +32,8 @@ export interface ScopeControl {
   size(): ScopeSize;
   /** Whether a write of the key is buffered. */
   hasWritten(key: string): boolean;
+  /** Reads keys and small prefixes like `get` and `range`, but in one request. Returns the entries of each. */
+  readTogether(keys: readonly string[], prefixes: readonly string[]): Promise<Map<string, Entry[]>>;
   /** Delays the end of the attempt until `condition` resolves. If it rejects, the attempt fails with its error. */
   delayCommitUntil(condition: Promise<unknown>): void;
   /** Makes `transact` commit nothing. Call the result only after `transact` has resolved. */

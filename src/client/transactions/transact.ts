@@ -3,13 +3,16 @@
 // has ended.
 
 import { exponentialBackoffMs } from '../../base/backoff.js';
-import { withConflictCount } from '../call-errors.js';
+import type { ByteString } from '../../base/bytes.js';
+import { formatKey, withConflictCount } from '../call-errors.js';
 import { sleepRandom } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { platform } from '../links/platform.js';
 import { WaitScope } from '../wait-scope.js';
 import { TransactionAttempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
 import type { ConflictQueues, QueuePermit } from './conflict-queues.js';
+import { recordOutsideWrites } from './outside-writes.js';
 import type { TransactionFunction, TransactResult } from './types.js';
 
 export interface TransactLimits {
@@ -49,6 +52,7 @@ class TransactCall<T> implements TransactContext {
   #queuePermit: QueuePermit | undefined;
   #lastConflict: Conflict | undefined;
   #conflictCount = 0;
+  #hasWarned = false;
   /** The durations of the latest attempt, without its wait for another transaction, and of the latest commit. */
   #lastAttemptMs = 0;
   #lastCommitMs = 0;
@@ -125,7 +129,11 @@ class TransactCall<T> implements TransactContext {
   async #runAttempt(isLast: boolean): Promise<TransactResult<T> | undefined> {
     const attempt = (this.#attempt = new TransactionAttempt(this));
     const startMs = this.engine.nowMs();
-    const done = await attempt.run(this.#fn, isLast);
+    const outsideWrites: ByteString[] = [];
+    // Recording has a cost, so it begins after a conflict.
+    const done = await (this.#conflictCount === 0 || this.#hasWarned
+      ? attempt.run(this.#fn, isLast)
+      : recordOutsideWrites(outsideWrites, () => attempt.run(this.#fn, isLast)));
     this.#lastAttemptMs = this.engine.nowMs() - startMs;
     if (done === undefined) return undefined;
     const isSent = attempt.needsCommitRequest;
@@ -141,7 +149,16 @@ class TransactCall<T> implements TransactContext {
     if ('revision' in outcome) return { result: done.result, revision: outcome.revision };
     this.#lastConflict = outcome;
     this.#conflictCount++;
+    const ownKey = outsideWrites.find((key) => attempt.hasRead(key));
+    if (ownKey !== undefined) this.#warnOfOutsideWrite(ownKey);
     return undefined;
+  }
+
+  #warnOfOutsideWrite(key: ByteString): void {
+    this.#hasWarned = true;
+    platform.warn(
+      `transact: the function reads ${formatKey(key)} in the transaction but writes it outside, so each attempt repeats that write and conflicts with it; write through the tx argument, as in collection.in(tx).put()`,
+    );
   }
 
   #waitBeforeCommit(attempt: TransactionAttempt, isLast: boolean): Promise<void> | undefined {

@@ -1,0 +1,74 @@
+// Converts the options of an index query to a range of entries, and encodes its cursors.
+
+import { prefixEnd, type ByteString } from '../../../base/bytes.js';
+import type { Revision } from '../../../kv/commands.js';
+import * as check from '../../arguments.js';
+import { remainingRange, type KeyRange } from '../../key-order.js';
+import { optionNames, type ReadOptions } from '../../options.js';
+import type { IndexLayout } from './layout.js';
+import { encodePart, encodeParts } from './tuple.js';
+import type { IndexPageOptions } from './types.js';
+
+export interface QueryOptions extends IndexPageOptions, ReadOptions {
+  readonly equals?: unknown;
+  readonly start?: unknown;
+  readonly end?: unknown;
+}
+
+export interface IndexQuery {
+  /** `undefined` if no entry can match. */
+  readonly span: KeyRange | undefined;
+  readonly reverse: boolean;
+  readonly limit: number;
+  readonly readOptions: ReadOptions;
+}
+
+const selectionNames = ['equals', 'start', 'end', 'reverse', 'limit', 'after'];
+const defaultPageLimit = 100;
+const pageLimitMax = 10_000;
+
+export function parseQuery(
+  index: IndexLayout,
+  options: QueryOptions,
+  call: 'page' | 'rangeBy' | 'page in a transaction',
+): IndexQuery {
+  const names = call === 'page in a transaction' ? selectionNames : [...selectionNames, ...optionNames.get];
+  const { equals = [], start, end, reverse, limit, after, ...readOptions } = check.copyOptions(options, call, names);
+  const leading = index.entryPrefix + encodeParts(equals, 'equals');
+  const boundOf = (part: unknown, name: string): ByteString =>
+    check.checkRangeBound(part === undefined ? leading : leading + encodePart(part, name), name);
+  const whole = {
+    start: boundOf(start, 'start'),
+    end: end === undefined ? prefixEnd(boundOf(end, 'end')) : boundOf(end, 'end'),
+  };
+  if (whole.end !== undefined && whole.start > whole.end)
+    throw check.invalidArgumentError('start must not sort after end, even with reverse; end is exclusive');
+  const query = {
+    span: whole.start === whole.end ? undefined : whole,
+    reverse: check.checkBooleanOption(reverse, 'reverse'),
+    limit: call === 'rangeBy' ? check.checkLimit(limit) : checkPageLimit(limit),
+    readOptions,
+  };
+  if (after === undefined) return query;
+  const { key, revision } = decodeCursor(index, after);
+  return { ...query, span: remainingRange(whole, key, query.reverse), readOptions: { revision, ...readOptions } };
+}
+
+function checkPageLimit(given: number = defaultPageLimit): number {
+  if (check.checkLimit(given) <= pageLimitMax) return given;
+  throw check.invalidArgumentError(`the limit of a page must be at most ${pageLimitMax}, not ${given}; use rangeBy`);
+}
+
+export function encodeCursor(entryKey: Uint8Array, revision: Revision | undefined): string {
+  return Buffer.concat([Buffer.from(`${revision ?? ''} `), entryKey]).toString('base64url');
+}
+
+function decodeCursor(index: IndexLayout, cursor: unknown): { key: ByteString; revision: Revision | undefined } {
+  const text = typeof cursor === 'string' ? Buffer.from(cursor, 'base64url').toString('latin1') : '';
+  const [, revision, key = ''] = /^(\d{1,16})? (.{1,4096})$/s.exec(text) ?? [];
+  if (key.startsWith(check.checkKey(index.entryPrefix)))
+    return { key, revision: revision === undefined ? undefined : Number(revision) };
+  throw check.invalidArgumentError(
+    `after must be the cursor "next" of a page of index ${index.name}, not ${check.describeArgument(cursor)}`,
+  );
+}

@@ -1,0 +1,148 @@
+// Builds or repairs indexes beside running writers: it adds the missing entries, deletes the stale ones, and looks for
+// duplicates. Each batch reads the newest revision, so a long run does not depend on the retained history.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { Kvorum } from '../../api.js';
+import type { Entry } from '../../entry.js';
+import type { CallOptions } from '../../options.js';
+import type { CompareOptions, StepResult, Transaction } from '../../transactions/types.js';
+import { finishDrop, transactionEntriesMax } from './drop.js';
+import type { DeclaredIndex } from './layout.js';
+import { ClientSnapshot, resolveEntries, toRecord, type Records, type ResolvedEntry } from './snapshot.js';
+import type { IndexDuplicate, ReindexResult } from './types.js';
+
+const reportedMax = 1_000;
+
+export class Reindexer<Value> {
+  readonly #client: Kvorum;
+  readonly #records: Records<Value>;
+  readonly #options: CallOptions;
+  /** For each index, compares that hold until it is dropped. */
+  readonly #notDropped = new Map<DeclaredIndex<Value>, CompareOptions[]>();
+  readonly #duplicates: IndexDuplicate[] = [];
+  readonly #reasonBySkippedId = new Map<string, string>();
+  #added = 0;
+  #removed = 0;
+
+  constructor(client: Kvorum, records: Records<Value>, options: CallOptions) {
+    this.#client = client;
+    this.#records = records;
+    this.#options = options;
+  }
+
+  async run(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
+    const builtBefore = new Set<DeclaredIndex<Value>>();
+    for (const index of indexes) if (await this.#begin(index)) builtBefore.add(index);
+    await this.#scan(this.#records.prefix, async (stored, snapshot) => {
+      for (const index of indexes) await this.#addMissing(index, stored, snapshot);
+    });
+    for (const index of indexes) {
+      const hasDuplicates = await this.#checkEntries(index);
+      const mark = { put: index.stateKey, value: index.encodeState(index.builtState) };
+      await this.#commit(index, hasDuplicates || builtBefore.has(index) ? [] : [mark]);
+    }
+    const skipped = [...this.#reasonBySkippedId].map(([id, reason]) => ({ id, reason }));
+    return { added: this.#added, removed: this.#removed, duplicates: this.#duplicates, skipped };
+  }
+
+  /** Creates the state key if it is missing, and returns whether the index is built. */
+  async #begin(index: DeclaredIndex<Value>): Promise<boolean> {
+    await finishDrop(this.#client, index, this.#options);
+    const key = index.stateKey;
+    const state = await this.#client.update(
+      key,
+      (stored) => (stored ? undefined : index.encodeState('building')),
+      this.#options,
+    );
+    this.#notDropped.set(index, [
+      { key, createRevision: state?.createRevision, value: { '!=': index.encodeState('dropping') } },
+    ]);
+    return index.isBuilt(index.decodeState(state));
+  }
+
+  /** Visits the keys of a prefix in batches. A batch is repeated if its revision is compacted while it is read. */
+  async #scan(prefix: string, visit: (batch: Entry[], snapshot: ClientSnapshot) => Promise<void>): Promise<void> {
+    for (let after: Uint8Array | undefined; ;) {
+      const snapshot = new ClientSnapshot(this.#client, this.#options);
+      try {
+        const batch = await snapshot.range({ prefix, after, limit: transactionEntriesMax });
+        await visit(batch, snapshot);
+        if (batch.length < transactionEntriesMax) return;
+        after = batch.at(-1)?.key;
+      } catch (error) {
+        if (!KvorumError.is(error, 'COMPACTED')) throw error;
+      }
+    }
+  }
+
+  /** The puts do not compare their records, so a busy record cannot delay them. At worst they add a stale entry. */
+  async #addMissing(index: DeclaredIndex<Value>, batch: readonly Entry[], snapshot: ClientSnapshot): Promise<void> {
+    const keys = batch.flatMap((stored) => this.#entryKeyOf(index, stored) ?? []);
+    const existing = await snapshot.getMany(keys);
+    const puts = keys.filter((_, at) => existing[at] === undefined).map((put) => ({ put, value: '' }));
+    if (puts.length > 0) await this.#commit(index, puts);
+    this.#added += puts.length;
+  }
+
+  #entryKeyOf(index: DeclaredIndex<Value>, stored: Entry): string | undefined {
+    const record = toRecord(this.#records, stored);
+    if (record === undefined) return undefined;
+    try {
+      if (!Buffer.from(stored.keyText).equals(stored.key)) throw new Error('its id is not valid UTF-8');
+      return index.entryKeyOf(record.id, record.value);
+    } catch (error) {
+      if (this.#reasonBySkippedId.size < reportedMax)
+        this.#reasonBySkippedId.set(record.id, error instanceof Error ? error.message : String(error));
+      return undefined;
+    }
+  }
+
+  /** Deletes the stale entries, and returns whether a unique index has duplicates. */
+  async #checkEntries(index: DeclaredIndex<Value>): Promise<boolean> {
+    let hasDuplicates = false;
+    // Entries with the same index key are adjacent.
+    let group: { readonly prefix: string; readonly first: Entry; readonly ids: string[] } | undefined;
+    await this.#scan(index.entryPrefix, async (batch, snapshot) => {
+      // The last holder of the previous batch is read again, because its key may have passed to another record since.
+      const carried = group?.ids.length === 1 ? [group.first] : [];
+      const { resolved } = await resolveEntries(snapshot, this.#records, index, [...carried, ...batch]);
+      if (carried.length > 0) group = undefined;
+      const stale = new Set(resolved.filter(({ entry, record }) => index.isStale(entry, record)));
+      await this.#removeStale(index, [...stale]);
+      for (const { entry, id, record } of index.isUnique ? resolved.filter((one) => !stale.has(one)) : []) {
+        const key = record !== undefined && record.error === undefined ? index.key(record.value) : undefined;
+        if (key === undefined) continue;
+        const prefix = index.groupOf(key);
+        if (group?.prefix !== prefix) group = { prefix, first: entry, ids: [] };
+        if (group.ids.length < reportedMax) group.ids.push(id);
+        if (group.ids.length !== 2) continue;
+        hasDuplicates = true;
+        if (this.#duplicates.length < reportedMax) this.#duplicates.push({ index: index.name, key, ids: group.ids });
+      }
+    });
+    return hasDuplicates;
+  }
+
+  /** An entry is deleted only if its record is unchanged, because a writer may have made it valid again. */
+  async #removeStale(index: DeclaredIndex<Value>, stale: readonly ResolvedEntry<Value>[]): Promise<void> {
+    if (stale.length === 0) return;
+    const steps = stale.map(({ entry, id, record }) => ({
+      transaction: {
+        compare: [{ key: this.#records.prefix + id, modRevision: record?.modRevision ?? 0 }],
+        success: [{ delete: entry.key }],
+      },
+    }));
+    for (const { transaction } of await this.#commit(index, steps))
+      this.#removed += transaction?.results[0]?.deleted ?? 0;
+  }
+
+  async #commit(index: DeclaredIndex<Value>, success: Transaction['success']): Promise<readonly StepResult[]> {
+    const { succeeded, results } = await this.#client.txn(
+      { compare: this.#notDropped.get(index), success },
+      this.#options,
+    );
+    if (succeeded) return results;
+    const message = `reindex: index ${index.name} was dropped while it was being built; call reindex() again if you need it`;
+    throw new KvorumError('CONFLICT', message, { details: { index: index.name, reason: 'dropped' } });
+  }
+}

@@ -1,0 +1,45 @@
+// Mutants of the rules that keep a collection's indexes complete and unique.
+
+import type { Mutant } from './mutant.js';
+
+const directory = 'client/collections/indexes';
+const file = 'test/client/indexes/indexes.test.ts';
+
+export const indexMutants: readonly Mutant[] = [
+  {
+    id: 'IX1',
+    name: 'a commit does not compare the range of a unique key',
+    test: { file, name: 'of concurrent claims of a unique key, one succeeds' },
+    edits: [
+      {
+        file: 'client/transactions/attempt.ts',
+        find: 'if (fetched !== undefined) this.spansRead.push({ start, end });',
+        replace: '',
+      },
+    ],
+  },
+  {
+    id: 'IX2',
+    name: 'a query trusts an entry without checking its record',
+    test: { file: 'test/client/indexes/model.slow.test.ts', name: 'at every revision, indexes agree with the records' },
+    edits: [{ file: `${directory}/reader.ts`, find: ' && !index.isStale(entry, record)', replace: '' }],
+  },
+  {
+    id: 'IX3',
+    name: 'a repair deletes an entry whose record has changed',
+    test: { file, name: 'a repair keeps a stale entry that a writer has made valid again' },
+    edits: [
+      {
+        file: `${directory}/reindex.ts`,
+        find: 'modRevision: record?.modRevision ?? 0',
+        replace: "modRevision: { '<': 1e15 }",
+      },
+    ],
+  },
+  {
+    id: 'IX4',
+    name: 'a build declares a dropped index built',
+    test: { file, name: 'a drop leaves nothing, and fails a build that runs meanwhile' },
+    edits: [{ file: `${directory}/reindex.ts`, find: 'compare: this.#notDropped.get(index)', replace: 'compare: []' }],
+  },
+];
