@@ -2,7 +2,8 @@
 
 import { afterEach, describe, expect, test } from 'vitest';
 import { TinyServer } from '../client/tiny-server.js';
-import { root } from './doc-examples.js';
+import { compileErrorsOf } from './compile-examples.js';
+import { blocksOf, readPage, root } from './doc-examples.js';
 import { cleanUpAll, onCleanup, startProgram } from './processes.js';
 import { runExamples } from './run-examples.js';
 
@@ -74,9 +75,30 @@ test('the examples of docs/guides/collections.md run as one program with the exp
     'Ada',
     'Grace',
     '45 INVALID_VALUE',
-    "{ first: 'Ada', last: '', age: 37 }",
+    '{"age":37,"roles":[],"name":"Ada Byron"}',
+    'Ada King',
+    'Ada Lovelace',
     expect.stringMatching(/^read users\/42: .* it has version 2, but this collection supports versions up to 1$/),
   ]);
+});
+
+test('the examples of docs/guides/indexes.md run as one program with the expected output', async () => {
+  expect(await runExamples('guides/indexes.md')).toEqual(['Ada', 'email 42', '2 1 undefined', '1', '1 [] []']);
+});
+
+test('the types of index keys are inferred', () => {
+  const [declarations] = blocksOf(readPage('guides/indexes.md'), 'ts');
+  const mistakes = [
+    "users.getBy('email', 7)",
+    "orders.getBy('user', ['42', new Date()])",
+    "orders.page('total')",
+    "orders.page('status', { equals: ['lost'] })",
+    "orders.page('user', { equals: ['42'], start: '2026' })",
+    "orders.page('user', { start: new Date() })",
+    "kv.collection('a/', User).indexed('b/', { name: { key: (user) => user.name } })",
+  ];
+  const lines = mistakes.map((call) => `// @ts-expect-error\n${call};`);
+  expect(compileErrorsOf([[declarations, 'void KvorumError;', ...lines].join('\n')])).toEqual([]);
 });
 
 test('the examples of docs/guides/leases.md run as one program with the expected output', async () => {

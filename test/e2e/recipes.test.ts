@@ -67,6 +67,10 @@ test('the services keep sessions, limit rates, follow flags, report an outage an
   await request('/session', { method: 'DELETE', headers });
   expect(await request('/session', { headers })).toEqual([401, '']);
 
+  await client.put('sessions/broken', 'not JSON');
+  expect(await request('/session', { headers: { 'x-session': 'broken' } })).toEqual([400, '']);
+  expect(await request('/session', { headers: { 'x-session': 'x'.repeat(5_000) } })).toEqual([413, '']);
+
   const searches = await Promise.all(Array.from({ length: 7 }, () => request('/search')));
   expect(searches.map(([status]) => status).sort()).toEqual([200, 200, 200, 200, 200, 429, 429]);
   expect((await client.get('rates/127.0.0.1'))?.leaseId).toBeGreaterThan(0);
