@@ -895,6 +895,30 @@ tests:
     alert_rule_test:
       - { alertname: KvorumCertificateExpiryImminent, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumClientCertificateExpiring fires
+    interval: 1m
+    input_series:
+      - series: kvorum_client_certificate_left_seconds{job="kvorum", instance="n1", user="orders"}
+        values: 1100000+0x30
+      - series: kvorum_client_certificate_left_seconds{job="kvorum", instance="n2", user="orders"}
+        values: 1100000+0x30
+    alert_rule_test:
+      - { alertname: KvorumClientCertificateExpiring, eval_time: 0m, exp_alerts: [] }
+      - alertname: KvorumClientCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, user: orders }
+            exp_annotations:
+              summary: A client certificate of the user "orders" expires within 14 days, or has expired.
+              runbook: docs/operations/runbook.md#kvorumclientcertificateexpiring
+  - name: KvorumClientCertificateExpiring stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_client_certificate_left_seconds{job="kvorum", instance="n1", user="orders"}
+        values: 1300000+0x30
+    alert_rule_test:
+      - { alertname: KvorumClientCertificateExpiring, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumOpenToAnyone fires
     interval: 1m
     input_series:

@@ -317,6 +317,15 @@ groups:
           summary: The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires within 3 days, or has expired.
           runbook: docs/operations/runbook.md#kvorumcertificateexpiryimminent
 
+      - alert: KvorumClientCertificateExpiring
+        expr: min by (job, namespace, user) (kvorum_client_certificate_left_seconds) < 14 * 86400
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A client certificate of the user "{{ $labels.user }}" expires within 14 days, or has expired.
+          runbook: docs/operations/runbook.md#kvorumclientcertificateexpiring
+
       - alert: KvorumOpenToAnyone
         expr: kvorum_open_to_anyone == 1
         for: 5m

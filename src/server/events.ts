@@ -116,6 +116,8 @@ type FileEvent =
       readonly authority?: string;
       readonly fingerprint?: string;
     }
+  /** A client uses a certificate that is about to expire, or has expired since it connected. Daily for each user. */
+  | { readonly kind: 'clientCertificateExpiring'; readonly user: string; readonly expiresAt: string }
   /** Client authentication is off on a non-loopback address. */
   | { readonly kind: 'listensInTheOpen'; readonly listen: string }
   /**

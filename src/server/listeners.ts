@@ -2,8 +2,10 @@
 // health checks. Without TLS a node listens only on loopback unless the operator opts out, which the log,
 // status and metrics then report.
 
+import { assertDefined } from '../base/assert.js';
 import type { EventReporter } from '../base/env.js';
 import { startupClockSkewMs } from '../certificates/credentials.js';
+import { parseExpiryMs } from '../certificates/x509.js';
 import type { HttpRoutes } from '../transport/http.js';
 import { HealthListener } from '../transport/health.js';
 import { defaultTransportLimits, type TransportLimits } from '../transport/limits.js';
@@ -14,6 +16,7 @@ import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './
 import type { NodeEvent } from './events.js';
 import { checkInsecureListen, isLoopback, listenWhenResolvable } from './listen-address.js';
 import { CertificateReloader } from './tls/cert-reloader.js';
+import { ClientExpiries } from './tls/client-expiries.js';
 import { systemClock, systemTimers } from './platform.js';
 
 export interface ListenerOptions {
@@ -49,6 +52,7 @@ const healthPathPattern = /^\/(?:livez|readyz|health)(?:\/|$)/;
 export class Listeners {
   readonly network: WebSocketNetwork;
   readonly certificates: CertificateReloader | undefined;
+  readonly clientExpiries: ClientExpiries | undefined;
   private readonly options: ListenerOptions;
   private readonly dependencies: ListenerDependencies;
   /** The non-loopback listen address, if there is one and clients need no certificate to connect to it. */
@@ -71,6 +75,12 @@ export class Listeners {
       routes,
       limits,
       tls: loaded?.policy,
+      trackClientCertificate: (user, leaf) =>
+        assertDefined(this.clientExpiries, 'the client expiries').track({
+          user,
+          validFromMs: Date.parse(leaf.validFrom),
+          expiresAtMs: parseExpiryMs(leaf),
+        }),
     });
     if (loaded === undefined || tls === undefined) return;
     const parameters = {
@@ -83,6 +93,7 @@ export class Listeners {
       applyPolicy: (renewed: TlsPolicy) => this.network.applyTlsPolicy(renewed),
     };
     this.certificates = new CertificateReloader(parameters, loaded.policy, loaded.filesVersion);
+    this.clientExpiries = new ClientExpiries(parameters);
   }
 
   /** The address is not loopback, and neither certificates nor access control authenticate clients. */
@@ -119,6 +130,7 @@ export class Listeners {
 
   async close(): Promise<void> {
     this.certificates?.stop();
+    this.clientExpiries?.stop();
     await this.healthListener?.close();
     await this.network.stop();
   }

@@ -33,6 +33,9 @@ export interface TlsPolicy {
   readonly clients: 'required' | 'none';
 }
 
+/** Called for each client whose certificate is accepted. Returns the function to call when its connection has closed. */
+export type ClientCertificateTracker = (user: string, certificate: X509Certificate) => () => void;
+
 /** The role and identity that a TLS handshake established. */
 export interface VerifiedPeer {
   readonly kind: SlotKind;
@@ -46,6 +49,7 @@ const untrustedCaMessage = 'its CA is not trusted any more';
 
 export class TlsAuthenticator {
   private policy: TlsPolicy;
+  private readonly trackClient: ClientCertificateTracker | undefined;
   private readonly listScope = createListScope();
   /**
    * The TLS context for outbound connections. It is cached, because creating one costs as much as a handshake
@@ -53,8 +57,9 @@ export class TlsAuthenticator {
    */
   private outboundContext: SecureContext | undefined;
 
-  constructor(policy: TlsPolicy) {
+  constructor(policy: TlsPolicy, trackClient?: ClientCertificateTracker) {
     this.policy = policy;
+    this.trackClient = trackClient;
   }
 
   /** Applies the policy to future handshakes and links. Returns whether the credentials are unchanged. */
@@ -97,6 +102,7 @@ export class TlsAuthenticator {
     const identity = this.verifyClientCertificate(socket, leaf);
     if (kind === 'member') checkMember(socket, leaf, identity);
     else if (identity.kind !== 'user') throw certificateRejection(leaf, 'clients must present a user certificate');
+    else if (this.trackClient !== undefined) socket.once('close', this.trackClient(identity.name, leaf));
     return { kind, identity };
   }
 

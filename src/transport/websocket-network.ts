@@ -29,7 +29,7 @@ import { OutputReservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
 import { PeerHttpClient } from './page-fetcher.js';
-import { TlsAuthenticator, type TlsPolicy } from './tls-policy.js';
+import { TlsAuthenticator, type ClientCertificateTracker, type TlsPolicy } from './tls-policy.js';
 
 export interface WebSocketNetworkOptions extends BindOptions {
   /** The plain HTTP routes. Called by `listen`. */
@@ -38,6 +38,7 @@ export interface WebSocketNetworkOptions extends BindOptions {
   readonly limits?: Partial<TransportLimits>;
   /** Default: no TLS and no certificate authentication. */
   readonly tls?: TlsPolicy | undefined;
+  readonly trackClientCertificate?: ClientCertificateTracker | undefined;
 }
 
 /** The delay between link replacements, so that each link is up again before the next is replaced. */
@@ -80,7 +81,7 @@ export class WebSocketNetwork implements Network {
   constructor(options: WebSocketNetworkOptions) {
     this.report = options.report;
     this.limits = { ...defaultTransportLimits, ...options.limits };
-    this.authenticator = options.tls && new TlsAuthenticator(options.tls);
+    this.authenticator = options.tls && new TlsAuthenticator(options.tls, options.trackClientCertificate);
     this.peerHttpClient = new PeerHttpClient(this.authenticator, this.limits.dialTimeoutMs);
     this.listener = new Listener({
       host: options.host,

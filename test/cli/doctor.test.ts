@@ -207,6 +207,16 @@ test.each<[string, Changes, RegExp[]]>([
     { metrics: left('ab12', -3) },
     [/^critical certificates n1 the CA certificate ab12 expired 3 days ago.*remove it.*cert init <cluster>/],
   ],
+  [
+    'an expiring client certificate',
+    {
+      metrics: {
+        'kvorum_client_certificate_left_seconds{user="orders"}': 2 * day,
+        'kvorum_client_certificate_left_seconds{user="billing"}': 20 * day,
+      },
+    },
+    [/^warning certificates n1 .* user orders expires in 2 days/],
+  ],
   ['an expiring CA', { metrics: left('ab12', 10) }, [/^warning certificates n1 the CA .*kvorum cert rotate/]],
   ['an open listener', { metrics: { kvorum_open_to_anyone: 1 } }, [/^warning certificates n1/]],
   [

@@ -97,4 +97,10 @@ export const recoveryMutants: readonly Mutant[] = [
     test: legacy('retries and commands of ended sessions in the log write nothing'),
     edits: [{ file: 'legacy/sessions.ts', find: ' || session.executedSequences.has(sequence)', replace: '' }],
   },
+  {
+    id: 'TKC1',
+    name: 'a takeover does not compact',
+    test: { file: 'test/cli/mirror-positions.slow.test.ts', name: 'refuses every position of the source' },
+    edits: [{ file: 'mirror/takeover-compaction.ts', find: 'await target.compact(revision, options);', replace: '' }],
+  },
 ];

@@ -3,8 +3,10 @@
 
 import { createPublicKey } from 'node:crypto';
 import { request } from 'node:http';
+import { get } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, test } from 'vitest';
 import { connect as connectClient } from '../../src/client/index.js';
 import { computeKeyFingerprint } from '../../src/certificates/verify.js';
@@ -19,6 +21,24 @@ afterEach(async () => {
 });
 
 describe('a cluster with certificates', () => {
+  test('shows an expiring client certificate in its metrics until it is renewed', async () => {
+    const ca = caOf();
+    const { ports } = await startCluster(ca);
+    const isShownTo = async (leftDays: number): Promise<boolean> => {
+      const during = { fromMs: Date.now() - 360 * 86_400_000, toMs: Date.now() + leftDays * 86_400_000 };
+      const options = { ...issued(ca, 'user/orders', { during }), agent: false, checkServerIdentity: () => undefined };
+      const metrics = await new Promise<string>((resolve, reject) => {
+        get(`https://127.0.0.1:${ports[0]}/metrics`, options, (response) => resolve(text(response))).on(
+          'error',
+          reject,
+        );
+      });
+      return metrics.includes('kvorum_client_certificate_left_seconds{user="orders"}');
+    };
+    expect(await isShownTo(5)).toBe(true);
+    await until(async () => !(await isShownTo(365)), 'the series to end');
+  });
+
   test('works with the client library', async () => {
     const ca = caOf();
     const { ports } = await startCluster(ca);

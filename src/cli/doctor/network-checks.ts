@@ -63,6 +63,8 @@ export function checkCertificates({ nodes }: ClusterObservation): CheckResult {
     const problems = metrics
       .series('kvorum_certificate_left_seconds')
       .flatMap(([label, seconds]) => expiryProblems(label, 1_000 * seconds));
+    for (const [user, leftSeconds] of metrics.series('kvorum_client_certificate_left_seconds'))
+      problems.push(...clientExpiryProblems(user, 1_000 * leftSeconds));
     if (metrics.value('kvorum_open_to_anyone') === 1) {
       const message = 'it listens on a non-loopback address without client authentication';
       problems.push(warningProblem(message, 'Set up TLS with kvorum cert init, or run kvorum access enable.'));
@@ -73,10 +75,22 @@ export function checkCertificates({ nodes }: ClusterObservation): CheckResult {
   });
 }
 
+function describeExpiry(leftMs: number): string {
+  return leftMs < 0 ? `expired ${formatDuration(-leftMs)} ago` : `expires in ${formatDuration(leftMs)}`;
+}
+
+/** The problem is never critical, because the client may have renewed its files since it connected. */
+function clientExpiryProblems(user: string, leftMs: number): Problem[] {
+  if (leftMs >= certificateWarningMs) return [];
+  const advice =
+    'Run kvorum cert renew where the CA key is, or renew it with your own CA, and copy the new file to every client of that user. The warning ends when they have reconnected.';
+  return [warningProblem(`the client certificate of the user ${user} ${describeExpiry(leftMs)}`, advice)];
+}
+
 /** `label` is `node`, or the fingerprint of a CA. */
 function expiryProblems(label: string, leftMs: number): Problem[] {
   if (leftMs >= certificateWarningMs) return [];
-  const when = leftMs < 0 ? `expired ${formatDuration(-leftMs)} ago` : `expires in ${formatDuration(leftMs)}`;
+  const when = describeExpiry(leftMs);
   const problem = leftMs < certificateCriticalMs ? criticalProblem : warningProblem;
   if (label === 'node') {
     const advice =

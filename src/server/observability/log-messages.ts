@@ -147,6 +147,11 @@ const logMessages = {
         : `the certificate of this node expires in ${daysLeft} days: run kvorum cert renew`;
     },
   },
+  clientCertificateExpiring: {
+    level: 'warn',
+    text: ({ user, expiresAt }) =>
+      `a client of the user ${user} connected with a certificate that expires at ${expiresAt}: renew it, and restart the client if this warning persists`,
+  },
   trustLost: {
     level: 'warn',
     text: ({ closed }) => `closed ${closed} connections whose certificates are no longer trusted`,

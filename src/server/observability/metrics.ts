@@ -14,6 +14,7 @@ import { quotaLevel } from '../resources/store-quota.js';
 import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
 import type { CertificateReloader } from '../tls/cert-reloader.js';
+import { reportedUsersMax, type ClientExpiries } from '../tls/client-expiries.js';
 
 /** The objects that metrics are read from. */
 export interface MetricSource {
@@ -21,6 +22,7 @@ export interface MetricSource {
   readonly listeners: {
     readonly isExposed: boolean;
     readonly certificates: Pick<CertificateReloader, 'remainingValidityMs' | 'caExpiries'> | undefined;
+    readonly clientExpiries?: Pick<ClientExpiries, 'listExpiring'> | undefined;
   };
   readonly clock: Clock;
   readonly followerLag: FollowerLag;
@@ -524,6 +526,15 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
               value: leftMs / 1_000,
             }),
           ),
+  },
+  kvorum_client_certificate_left_seconds: {
+    type: 'gauge',
+    help: `Time until the certificate that a client of this user has connected with expires; negative once it has. Present only for certificates near their end, and for the ${reportedUsersMax} most urgent users.`,
+    unit: 'seconds',
+    sourceModule: 'server/observability',
+    labelName: 'user',
+    read: ({ listeners: { clientExpiries } }) =>
+      clientExpiries?.listExpiring().map(({ user, leftMs }) => ({ label: user, value: leftMs / 1_000 })) ?? [],
   },
   kvorum_certificates_refused_total: {
     type: 'counter',
