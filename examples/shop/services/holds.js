@@ -7,13 +7,14 @@ import { Amount, Id } from './contracts.js';
 import { countCall } from './outside.js';
 
 const Step = z.object({ id: z.string().min(1).max(512) });
+const Saga = z.object({ saga: Step.shape.id });
 const Request = Step.extend({ item: Id, amount: Amount });
 const Hold = z.union([
   z.object({ state: z.enum(['held', 'confirmed']), item: Id, amount: Amount, result: z.int().optional() }),
   z.object({ state: z.literal('released') }),
 ]);
 
-/** Returns the methods `hold`, `confirm` and `release`. Each of `effects` runs at most once per step. */
+/** Returns the methods `hold`, `confirm`, `release` and `forget`. Each of `effects` runs at most once per step. */
 export function holdMethods(kv, prefix, effects) {
   const holds = kv.collection(prefix, Hold);
   const withRow = (name, schema, change) => async (input) => {
@@ -46,5 +47,12 @@ export function holdMethods(kv, prefix, effects) {
       // The row is written even without a hold, because the request for the hold may still be on its way.
       holds.in(tx).put(id, { state: 'released' });
     }),
+
+    /** Deletes the rows of a saga that ended long ago. A step's id begins with that of its saga. */
+    async forget(input) {
+      const rows = await kv.range({ prefix: `${prefix}${Saga.parse(input).saga}#` }).all();
+      // A saga that was discarded by force can leave an amount held, which an operator must still find.
+      for (const row of rows) if (row.json().state !== 'held') await kv.delete(row.key);
+    },
   };
 }

@@ -3,7 +3,9 @@
 import { Fatal, once, task } from 'kvorum/kit';
 import { z } from 'zod';
 import { Amount, approvalCents, Id, orderEvents, ttlMs } from './contracts.js';
+import { removeOrdersBefore } from './old-orders.js';
 import { callOutside } from './outside.js';
+import { checkOrderId, retentionMs, scheduleCleanup } from './retention.js';
 import { createRpcClient } from './rpc.js';
 
 const Order = z.object({ order: Id, user: Id, sku: Id, count: Amount });
@@ -56,16 +58,22 @@ export async function start(kv, supervise) {
         orders.in(tx).put(order, { ...data, paidCents: cents, ...(approvedBy && { approvedBy }) });
         const completed = { type: 'Completed', data: { order, user, cents } };
         await events.in(tx).append(order, [completed], { expected: 1 });
+        await events.in(tx).finish(order, { expected: 2 });
       },
     });
   }
   supervise(checkouts.work(checkout, { parallel: 8, ttlMs }));
+
+  await events.setRetention(retentionMs);
+  const shop = { kv, orders, events, checkouts, participants: [inventory, payment] };
+  supervise(await scheduleCleanup(kv, 'order', (timeMs, signal) => removeOrdersBefore(shop, timeMs, signal)));
 
   return {
     /** The order, its event and its checkout are one transaction. */
     place(input) {
       const data = Order.parse(input);
       return requests(data.order, data, async (tx) => {
+        checkOrderId(data.order, kv.clock.wallMs());
         orders.in(tx).put(data.order, data);
         await events.in(tx).append(data.order, [{ type: 'Placed', data }], { expected: 0 });
         await checkouts.in(tx).start(data, { id: data.order });

@@ -6,6 +6,7 @@ import { z } from 'zod';
 import { Amount, Id, ttlMs, userEvents, welcomeCents } from './contracts.js';
 import { holdMethods } from './holds.js';
 import { callOutside } from './outside.js';
+import { discardDeadBefore, keysBefore, scheduleCleanup, timeText } from './retention.js';
 
 const Deposit = z.object({ id: Id, user: Id, cents: Amount });
 
@@ -26,9 +27,15 @@ export async function start(kv, supervise) {
   await reports.schedule('revenue', { everyMs: 5_000, input: null });
   async function report(_input, { tx, id }) {
     const cents = (await kv.get('payment/revenue'))?.json() ?? 0;
-    tx.putStamped('payment/reports/', JSON.stringify({ id, cents }));
+    tx.putStamped(`payment/reports/${timeText(kv.clock.wallMs())}-`, JSON.stringify({ id, cents }));
   }
   supervise(reports.work(report, { ttlMs }));
+
+  async function removeBefore(timeMs) {
+    await kv.delete(keysBefore('payment/reports/', timeMs));
+    await discardDeadBefore(reports, timeMs);
+  }
+  supervise(await scheduleCleanup(kv, 'payment', removeBefore));
 
   async function readBalance(tx, user) {
     const entry = await balances.in(tx).get(user);

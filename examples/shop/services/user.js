@@ -4,10 +4,11 @@ import { Fatal, once } from 'kvorum/kit';
 import { z } from 'zod';
 import { Id, orderEvents, ttlMs, userEvents } from './contracts.js';
 import { callOutside } from './outside.js';
+import { discardDeadBefore, keysBefore, scheduleCleanup } from './retention.js';
 
 const User = z.object({ user: Id, country: z.string().length(2) });
 
-export function start(kv, supervise) {
+export async function start(kv, supervise) {
   const users = kv.collection('user/users/', User);
   const events = userEvents(kv);
   const requests = once(kv, 'user/requests/');
@@ -22,6 +23,12 @@ export function start(kv, supervise) {
     },
   };
   supervise(orderEvents(kv).on('receipts', receipts, { parallel: 4, attempts: 20, backoffMs: 100, ttlMs }));
+
+  async function removeBefore(timeMs) {
+    await kv.delete(keysBefore('user/receipts/', timeMs));
+    await discardDeadBefore(orderEvents(kv).tasks('receipts'), timeMs);
+  }
+  supervise(await scheduleCleanup(kv, 'user', removeBefore));
 
   return {
     register(input) {

@@ -15,7 +15,7 @@ const ordersMin = 10;
 /** Four orders in ten are rejected, each at a different step of the saga. At least one more is approved. */
 function orderNumber(number) {
   const sku = Object.keys(priceCents)[randomInt(3)];
-  const order = { order: `o${number}`, user: regulars[randomInt(3)], sku, count: randomInt(1, 3) };
+  const order = { order: `${Date.now()}-${number}`, user: regulars[randomInt(3)], sku, count: randomInt(1, 3) };
   if (number % 10 === 1) return { ...order, sku: 'pot', count: 2 };
   if (number % 10 === 2) return { ...order, sku: 'pot', count: 3 };
   if (number % 10 === 3) return { ...order, count: 100_000 };
