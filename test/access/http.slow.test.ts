@@ -232,7 +232,8 @@ test('idempotency records need no grant, are separate for each user, and are swe
 });
 
 test('clients that must retry a login get different delays of 1 to 8 seconds', async () => {
-  const guess = () => send('POST /login {"user":"guessed","password":"wrong"}', {});
+  let guessCount = 0;
+  const guess = () => send(`POST /login {"user":"guessed","password":"wrong${guessCount++}"}`, {});
   for (let failures = 0; failures < 5; failures++) expect((await guess()).status).toBe(401);
   const responses = await Promise.all(Array.from({ length: 100 }, guess));
   expect(responses.filter(({ status, json }) => status !== 429 || json.retryable !== true)).toEqual([]);

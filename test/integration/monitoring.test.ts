@@ -1,5 +1,6 @@
 // The alert rules and the dashboard of deploy/monitoring, against promtool and a Prometheus that scrapes a cluster.
 
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -7,9 +8,10 @@ import { parse, stringify } from 'yaml';
 import { diskBaseBytes, diskBytesPerDataByte } from '../../src/server/resources/disk-sizing.js';
 import { gibibyte } from '../../src/base/settings.js';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
+import { issued } from '../certificates/helpers.js';
 import { startUnhealthyCluster, type UnhealthyCluster } from '../e2e/unhealthy-cluster.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
-import { cleanUpAll, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
+import { cleanUpAll, connectTo, runCommand, startProgram, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
 import { until } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
@@ -121,6 +123,19 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
     expect(firing.filter((alert) => /Certificate|Quota|BackupFailing|Diverged|NoSpace/.test(alert))).toEqual([
       'KvorumCertificateExpiring n1',
     ]);
+  });
+
+  test('raises one alert for a client certificate that is about to expire', async () => {
+    const pem = readFileSync(cluster.tls.ca, 'utf8');
+    const key = createPrivateKey(readFileSync(join(cluster.directory, 'certs/ca.key')));
+    const { clusterName } = await cluster.credentials.current();
+    const options = { cluster: clusterName, during: { fromMs: 0, toMs: Date.now() + 86_400_000 } };
+    await connectTo(
+      cluster.endpoints,
+      issued({ pem, key, certificate: new X509Certificate(pem) }, 'user/orders', options),
+    );
+    const expected = ['KvorumClientCertificateExpiring cluster'];
+    expect((await untilFiring(expected)).filter((alert) => alert.includes('ClientCert'))).toEqual(expected);
   });
 
   test('has every metric that a rule uses', async () => {

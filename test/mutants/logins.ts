@@ -61,7 +61,7 @@ const rows: readonly Row[] = [
     'a guess counts only once it is hashed',
     'guesses',
     checks,
-    'if (isKnown) this.backoff.recordFailure(address, user);',
+    'if (isKnown) this.backoff.recordFailure(address, user, digest);',
     '',
   ],
   [
