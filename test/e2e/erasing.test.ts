@@ -13,7 +13,7 @@ import { runExamples } from './run-examples.js';
 
 afterAll(cleanUpAll);
 
-const markers = Object.fromEntries(['kept', 'value', 'name', 'event'].map((name) => [name, randomBytes(48)]));
+const markers = Object.fromEntries(['kept', 'value', 'name', 'event', 'late'].map((name) => [name, randomBytes(48)]));
 const marker = (name: string): Buffer => markers[name] ?? expect.unreachable();
 
 /** Either half of a marker counts, because the boundary of a block can split it. */
@@ -49,7 +49,10 @@ test('an encrypted field never reaches the disk, and a rebuild removes what was 
   await signups.erase('42');
   await kv.delete(marker('name'), { previous: true });
   await run('compact', String((await kv.put('other', marker('kept'))).revision));
-  await run('backup', 'save', 'clean.backup');
+  // A node removes compacted versions in the background. This one stands for those that it has not reached.
+  await kv.put('late', marker('late'));
+  await kv.delete('late');
+  await run('backup', 'save', 'clean.backup', '--current-only');
   await kv.close();
   await server.stop();
   expect(markersIn(before)).toEqual(Object.keys(markers));

@@ -77,6 +77,20 @@ test('an id means the same task as in the library, and may contain a slash', asy
   expect((await http.post('/kit/tasks/x/send?prefix=jobs/', { name: 'a' })).status).toBe(404);
 });
 
+test('appends trim a log whose retention was set later, although no process of the kit uses it', async () => {
+  const owner = http.cluster.client();
+  await log(owner, 'aged/', { Sold: z.number() }).setRetention(600_000);
+  await owner.close();
+  const { results } = await kv.txn({
+    success: [{ putStamped: 'aged/e/', value: '{"id":"old","type":"Sold","timeMs":-600000}\n0' }],
+  });
+  const key = results[0]?.entry?.key ?? expect.unreachable();
+  for (let expected = 0; expected < 2_000 && (await kv.get(key)) !== undefined; expected++)
+    await http.post('/kit/events?prefix=aged/', { type: 'Sold', data: 1, stream: 's', expected });
+  expect(await kv.get(key)).toBeUndefined();
+  await kv.delete({ prefix: 'aged/' });
+});
+
 test('events reach followers once, and only a log that exists takes them', async () => {
   const publish = (body: object, options?: Options) =>
     http.post('/kit/events?prefix=sales/', { type: 'Sold', ...body }, options);
