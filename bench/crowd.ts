@@ -51,8 +51,8 @@ async function runFleet(system: string): Promise<Record<string, StepCost>> {
   const cluster = await startCrowdCluster({ ...options, isSecure: true }, { system });
   await cluster.run('register', { count: options.clientCount ?? 1_000 });
   await sleep(5_000);
-  const idle = await cluster.measure(() => sleep(10_000));
   const list = await cluster.measure(() => cluster.run('list'));
+  const idle = await cluster.measure(() => sleep(10_000));
   const queue = await cluster.measure(() => cluster.run('lock').then(() => sleep(1_000)));
   const handovers = await cluster.measure(() => cluster.run('handOver', { count: 50 }));
   await cluster.stop();

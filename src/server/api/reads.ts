@@ -25,7 +25,8 @@ import {
   type LeaseSource,
 } from './lease-responses.js';
 import { ReadIndexRounds, type ReadIndexRoundsOptions, type RoundMember } from './read-index-rounds.js';
-import { runScan, type ScanRequest } from './scans.js';
+import type { ScanRequest } from './scans.js';
+import { SharedScans } from './shared-scans.js';
 import type { SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
@@ -98,6 +99,7 @@ export class Reads {
   /** The ready reads that did not fit into a time slice. While there are any, new ones take turns with them. */
   private readonly backlog = new TurnQueue<PendingRead>();
   private readonly heavyReads: HeavyReads;
+  private readonly scans: SharedScans;
   private readonly diskGets: DiskGets<DiskGet>;
   readonly transactionResponses: TransactionResponses;
   /** What remains of `inlineBytesPerTickMax` in this tick. */
@@ -118,6 +120,7 @@ export class Reads {
       onRejected: (read, code, message) => this.finish(read, errorFrame(read.frame, code, message)),
     });
     this.heavyReads = new HeavyReads(options);
+    this.scans = new SharedScans(options.stateMachine);
     this.diskGets = new DiskGets({
       stateMachine: options.stateMachine,
       lookupFor:
@@ -484,7 +487,7 @@ export class Reads {
       deadlineMs: read.deadlineMs,
       call: frame.scanLimits?.call,
       begin: (throttle, ended) =>
-        runScan(this.options.stateMachine, frame, throttle, (error, response) => {
+        this.scans.run(frame, throttle, (error, response) => {
           if (!this.isHalted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
           ended();
         }),
