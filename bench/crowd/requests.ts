@@ -61,10 +61,10 @@ export const requestsByCrowd: Readonly<Record<string, CrowdRequests>> = {
     waiting: nativeMessage({ kind: 'openStream', requestId: 1, topic: watchTopic, argument, creditBytes: 65_536 }),
   },
   'http-watch': { opening: httpOpening, waiting: httpRequest('/v1/watch?prefix=k') },
-  'http-poll': { opening: httpOpening, waiting: httpRequest('/v1/changes?prefix=k&after=1&waitMs=60000') },
+  'http-poll': { opening: httpOpening, waiting: httpRequest('/v1/changes?prefix=k&waitMs=50000') },
   'http-lock': {
     opening: { bytes: httpRequest('/v3/lease/grant', '{"ID":#####,"TTL":600}') },
-    waiting: httpRequest('/v1/locks', '{"name":"lock","lease":#####,"waitMs":60000}'),
+    waiting: httpRequest('/v1/locks', '{"name":"lock","lease":#####,"waitMs":50000}'),
   },
   'json-watch': { opening: httpOpening, waiting: httpRequest('/v3/watch', '{"create_request":{"key":"aw=="}}') },
   'grpc-streams': {

@@ -27,6 +27,9 @@ export interface ApiMountsOptions {
   readonly admit: (socket: Socket, usage: () => ConnectionSlotUsage) => KvorumError | undefined;
 }
 
+/** With more connections than this, even parsing their requests or writing their responses would make a tick too long. */
+export const crowdConnectionsMin = 768;
+
 /** A connection that has sent a request to an API. */
 export class ApiConnection implements ApiCaller, BufferHolder {
   readonly isSecure: boolean;
@@ -91,6 +94,7 @@ export class ApiMounts {
   private readonly mounts: { readonly prefix: string; readonly handler: ApiHandler }[] = [];
   private readonly openConnections = new Map<Socket, ApiConnection>();
   private readonly scheduler = new Http1Scheduler();
+  private readonly responseScheduler = new Http1Scheduler();
   private isDraining = false;
 
   constructor(options: ApiMountsOptions) {
@@ -133,6 +137,7 @@ export class ApiMounts {
     try {
       const result = await handler(exchange);
       reservation.release();
+      if (this.openConnections.size > crowdConnectionsMin) await this.responseScheduler.waitForTurn();
       if (this.isDraining) response.shouldKeepAlive = false;
       const streaming = exchange.send(result);
       if (streaming !== undefined) await streaming;
@@ -162,6 +167,8 @@ export class ApiMounts {
     if (known !== undefined) return known;
     const connection = new ApiConnection(socket, this.options);
     this.openConnections.set(socket, connection);
+    // Node's HTTP parser bypasses input-slicer.ts unless the socket has a data listener. It may be running right now.
+    if (this.openConnections.size > crowdConnectionsMin) setImmediate(() => socket.on('data', () => undefined));
     socket.once('close', () => {
       this.openConnections.delete(socket);
       connection.exchange?.abort();

@@ -8,7 +8,7 @@ export const inputCostPerTickMax = 1_024;
 /** A disconnect also closes the socket and ends its streams. */
 export const disconnectCost = 8;
 /** A larger chunk is never held, because no buffer budget would count it. */
-const heldChunkBytesMax = 1_024;
+const heldChunkBytesMax = 4_096;
 /** Below this cost the count runs on across ticks, which saves a callback in most of them. */
 const uncountedTickCost = 64;
 

@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { KeyRecord } from '../../src/kv/commands.js';
 import type { ResponseFrame } from '../../src/server/api/caller.js';
+import { flushedClientsPerTickMax } from '../../src/server/api/client-connections.js';
 import { wireLimits } from '../../src/wire/limits.js';
 import type { ClientFrame } from '../../src/wire/clients/requests.js';
 import { clientHello, ClientsWorld } from './websocket-world.js';
@@ -29,6 +30,20 @@ function throwing(requestId: number): ResponseFrame {
   });
   return frame;
 }
+
+test('a crowd learns of a new leader over several ticks', () => {
+  const world = new ClientsWorld();
+  const links = Array.from({ length: flushedClientsPerTickMax + 10 }, (_, at) => at + 1);
+  for (const link of links) world.connect(link);
+  const countNotified = (): number => links.filter((link) => world.take(link).at(-1)?.kind === 'leader').length;
+  world.clients.notifyLeader({ kind: 'leader', leaderId: 'n2', term: 2, why: '', clusterTimeMs: 0 });
+  world.tick();
+  world.clients.flush();
+  expect(countNotified()).toBe(flushedClientsPerTickMax);
+  world.runDeferred();
+  world.tick();
+  expect(countNotified()).toBe(10);
+});
 
 describe('a caller', () => {
   test('gets its responses at the end of the tick, in one message and in order', () => {

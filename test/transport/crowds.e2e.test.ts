@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
+import { crowdConnectionsMin } from '../../src/transport/api-mounts.js';
 import { disconnectCost, inputCostPerTickMax } from '../../src/transport/input-slicer.js';
 import { stormAbandonedMin } from '../../src/transport/reconnect-storm.js';
 import { PerTickCounter } from '../gateway/etcd/per-tick-counter.js';
@@ -71,3 +72,21 @@ test.each(['destroy', 'resetAndDestroy'] as const)(
     expect(counter.highest).toBeLessThanOrEqual((2 * inputCostPerTickMax) / disconnectCost);
   },
 );
+
+test('a crowd of HTTP connections gets every response, also to a later request with a large body', async () => {
+  const { network, port } = await startNode();
+  network.mount('/size', async (request) => {
+    request.admit();
+    return { status: 200, headers: {}, body: `size=${(await request.readBodyBytes(1_000_000)).length};` };
+  });
+  const post = (bytes: number): string => `POST /size HTTP/1.1\r\nhost: node\r\ncontent-length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
+  const crowd = dial(port, crowdConnectionsMin + 50, post(0));
+  await Promise.all(crowd.map((socket) => once(socket, 'data')));
+  await Promise.all(
+    crowd.map(async (socket, at) => {
+      const bytes = at % 20 === 0 ? 200_000 : at;
+      socket.write(post(bytes));
+      expect(String(await once(socket, 'data'))).toContain(`size=${bytes};`);
+    }),
+  );
+});
