@@ -280,27 +280,35 @@ interface NodeLogs {
   readonly audit: AuditLog | undefined;
 }
 
+type ConnectionPlan = DescriptorPlan & { readonly addressClientsMax: number };
+
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
-function allocateDescriptors({ members, node }: ClusterConfig, report: EventReporter<NodeEvent>): DescriptorPlan {
+function allocateDescriptors(
+  { members, node, memoryClientsMax = Infinity }: ClusterConfig,
+  report: EventReporter<NodeEvent>,
+): ConnectionPlan {
   const openFiles = readOpenFileLimit();
   const plan = planDescriptors({
     openFiles,
     peerCount: members.length - 1,
     clientsMax: node.limits.clientsMax,
   });
-  const { clientsMax, unauthenticatedMax, reservedCount } = plan;
+  const { unauthenticatedMax, reservedCount } = plan;
+  const clientsMax = Math.min(plan.clientsMax, memoryClientsMax);
+  const addressClientsMax = Math.max(1, Math.floor((plan.clientsMax * node.limits.addressClientsPercent) / 100));
   const { limit, source: limitFrom } = openFiles;
   const isWhole = clientsMax === node.limits.clientsMax;
   report({
     kind: 'descriptorsPlanned',
     clientsMax,
     isWhole,
+    isLimitedByMemory: clientsMax === memoryClientsMax,
     strangersMax: unauthenticatedMax,
     reserved: reservedCount,
     limit,
     limitFrom,
   });
-  return plan;
+  return { ...plan, clientsMax, addressClientsMax };
 }
 
 /** The node's addresses and TLS policy, and what is served there. */
@@ -316,7 +324,7 @@ interface ServingOptions {
 async function startInDirectory(
   options: ResolvedOptions,
   { address, listenerOptions, tls, jwtVerifier, mountServices }: ServingOptions,
-  plan: DescriptorPlan,
+  plan: ConnectionPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
   const { nodeId, dataDirectory } = options;
@@ -572,9 +580,8 @@ async function closeAll(
   }
 }
 
-function transportLimits(plan: DescriptorPlan, { limits }: NodeConfig): Partial<TransportLimits> {
-  const { clientsMax, memberLinksMax, unauthenticatedMax } = plan;
-  const addressClientsMax = Math.max(1, Math.floor((clientsMax * limits.addressClientsPercent) / 100));
+function transportLimits(plan: ConnectionPlan, { limits }: NodeConfig): Partial<TransportLimits> {
+  const { clientsMax, addressClientsMax, memberLinksMax, unauthenticatedMax } = plan;
   const { bufferedBytesMax } = limits;
   return { clientsMax, addressClientsMax, membersMax: memberLinksMax, unauthenticatedMax, bufferedBytesMax };
 }
@@ -588,7 +595,7 @@ interface DataDir {
 /** `freeDescriptors` closes connections to free descriptors for files. */
 async function openDataDir(
   { dataDirectory, cluster }: ResolvedOptions,
-  plan: DescriptorPlan,
+  plan: ConnectionPlan,
   report: EventReporter<NodeEvent>,
   freeDescriptors: () => void,
 ): Promise<DataDir> {

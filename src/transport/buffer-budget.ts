@@ -116,3 +116,29 @@ export class OutputReservations {
     this.isFull = false;
   }
 }
+
+/** While the process's memory does not grow, one check pays for measuring this many connections. */
+const connectionsPerCheck = 64;
+const skippedChecksMax = 32;
+
+/** Decides which periodic checks measure the connections. Measuring thousands each time would keep an idle node busy. */
+export class BudgetCheckPacer {
+  private readonly bytesMax: number;
+  private lowestMemoryBytes = 0;
+  private skippedCount = 0;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+  }
+
+  isDue(memoryBytes: number, connectionCount: number): boolean {
+    this.lowestMemoryBytes = Math.min(this.lowestMemoryBytes, memoryBytes);
+    if (memoryBytes < this.bytesMax / 2) return false;
+    const hasGrown = memoryBytes >= this.lowestMemoryBytes + remeasureAfterBudgetFraction * this.bytesMax;
+    if (!hasGrown && ++this.skippedCount < Math.min(skippedChecksMax, connectionCount / connectionsPerCheck))
+      return false;
+    this.lowestMemoryBytes = memoryBytes;
+    this.skippedCount = 0;
+    return true;
+  }
+}

@@ -193,6 +193,10 @@ export class Listener {
     for (let count = 0; count < evictionBatchSize; count++) this.admission.evictUnauthenticated()?.destroy();
   }
 
+  get clientCount(): number {
+    return this.admission.count('client');
+  }
+
   /** The number of unauthenticated connections, including plain HTTP. */
   get unauthenticatedCount(): number {
     return this.admission.unauthenticatedCount;
@@ -311,7 +315,7 @@ function clientLimitError(reason: NoSlotReason, limits: TransportLimits, { remot
   const { clientsMax, addressClientsMax } = limits;
   const message =
     reason === 'full'
-      ? `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`
+      ? `the node is at its limit of ${clientsMax} clients: close some, add memory, raise limits.clientsMax or ulimit -n`
       : `${toOrigin(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
   const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
   return new KvorumError('OVERLOADED', message, { details });

@@ -25,7 +25,7 @@ import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
 import type { Http2Socket } from './http2-socket.js';
 import { defaultTransportLimits, type TransportLimits } from './limits.js';
-import { OutputReservations, selectEvictions } from './buffer-budget.js';
+import { BudgetCheckPacer, OutputReservations, selectEvictions } from './buffer-budget.js';
 import { Link, type Connection, type LinkEvents, type LinkOptions } from './link.js';
 import { Listener } from './listener.js';
 import { PeerHttpClient } from './page-fetcher.js';
@@ -73,6 +73,7 @@ export class WebSocketNetwork implements Network {
   /** Every WebSocket that is not fully closed yet, including those whose link has already ended. */
   private readonly webSockets = new Set<WebSocket>();
   private readonly reservations: OutputReservations;
+  private readonly budgetChecks: BudgetCheckPacer;
   private readonly livenessTimer: NodeJS.Timeout;
   private livenessCheckBucketIndex = 0;
   private isIsolated = false;
@@ -102,6 +103,7 @@ export class WebSocketNetwork implements Network {
       onFailed: (dialer, reason, isRejected) => this.onDialFailed(dialer, reason, isRejected),
     };
     this.reservations = new OutputReservations(() => this.bufferHolders(), this.limits.bufferedBytesMax);
+    this.budgetChecks = new BudgetCheckPacer(this.limits.bufferedBytesMax);
     this.livenessTimer = setInterval(() => this.checkLiveness(), this.limits.pingIntervalMs / livenessCheckBucketCount);
     // The ping timer must not keep the process alive.
     this.livenessTimer.unref();
@@ -373,7 +375,7 @@ export class WebSocketNetwork implements Network {
    */
   private enforceBufferBudget(): void {
     const { bufferedBytesMax: bytesMax } = this.limits;
-    if (usedMemoryBytes() < bytesMax / 2) return;
+    if (!this.budgetChecks.isDue(usedMemoryBytes(), this.listener.clientCount)) return;
     const eviction = selectEvictions(this.bufferHolders(), bytesMax);
     if (eviction === undefined) return;
     const { totalBytes, holders } = eviction;

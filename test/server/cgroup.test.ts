@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { readCgroupMemoryLimit } from '../../src/server/config/cgroup.js';
-import { clusterFileSchema, resolveNodeConfig } from '../../src/server/config/cluster-file.js';
+import { clusterFileSchema, resolveMemoryClientsMax, resolveNodeConfig } from '../../src/server/config/cluster-file.js';
 import { splitMemoryBudget } from '../../src/server/config/memory-budget.js';
 
 const v2 = '30 24 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n';
@@ -111,4 +111,21 @@ describe('limits.bufferedBytesMax under a limit', () => {
     expect(bufferedMiB(512, { memory: { budgetBytes: 160 * mebibyte }, limits: { clientsMax: 5 } })).toBe(40);
     expect(bufferedMiB(512, { limits: { bufferedBytesMax: 256 * mebibyte } })).toBe(256);
   });
+});
+
+test.each([
+  [Infinity, { tls: {} }, undefined],
+  [1_536, { tls: {} }, undefined],
+  [1_024, { tls: {} }, 7_826],
+  [1_024, {}, undefined],
+  [256, { tls: {} }, 1_000],
+  [256, { tls: {}, limits: { clientsMax: 10_000 } }, undefined],
+])('a limit of %d MiB with the settings %j lowers the limit on clients to %s', (limitMiB, settings, expected) => {
+  const file = clusterFileSchema.parse({
+    name: 'shop',
+    members: [{ id: 'n1', address: '127.0.0.1:4001' }],
+    ...settings,
+  });
+  const limitBytes = limitMiB * mebibyte;
+  expect(resolveMemoryClientsMax(file, resolveNodeConfig(file, undefined, limitBytes), limitBytes)).toBe(expected);
 });

@@ -2,13 +2,23 @@
 // sender.
 
 import { afterEach, describe, expect, it } from 'vitest';
-import { selectEvictions } from '../../src/transport/buffer-budget.js';
+import { BudgetCheckPacer, selectEvictions } from '../../src/transport/buffer-budget.js';
 import { until } from '../waiting.js';
 import { openClient, startNode, stopAll, type RawClient } from './harness.js';
 
 const mebibyte = 1_048_576;
 
 afterEach(stopAll);
+
+it('measures a crowd rarely, unless the memory grows', () => {
+  const countMeasurements = (connectionCount: number, growthMiB: number): number => {
+    const pacer = new BudgetCheckPacer(256 * mebibyte);
+    const sizes = Array.from({ length: 64 }, (_, at) => (200 + at * growthMiB) * mebibyte);
+    return sizes.filter((bytes) => pacer.isDue(bytes, connectionCount)).length;
+  };
+  expect([10, 1_000, 10_000].map((count) => countMeasurements(count, 0))).toEqual([64, 4, 2]);
+  expect(countMeasurements(10_000, 16)).toBe(64);
+});
 
 describe('the shared buffer budget', () => {
   const holders = (...bytes: number[]) => bytes.map((heldBytes) => ({ heldBytes }));

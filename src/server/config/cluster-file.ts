@@ -21,7 +21,7 @@ import { readCgroupMemoryLimit } from './cgroup.js';
 import { etcdSchema, findAdvertiseProblem, type EtcdConfig } from './etcd.js';
 import { httpSchema, type HttpConfig } from './http.js';
 import { jwtSchema, type JwtConfig } from './jwt.js';
-import { defaultBufferedBytesMax, splitMemoryBudget } from './memory-budget.js';
+import { countFittingClients, defaultBufferedBytesMax, splitMemoryBudget } from './memory-budget.js';
 import {
   defaultNodeConfig,
   nodeSettings,
@@ -50,6 +50,8 @@ export interface ClusterConfig {
   readonly priorityOf?: ReadonlyMap<NodeId, number>;
   /** The node settings, with defaults filled in. */
   readonly node: NodeConfig;
+  /** @internal Set if the memory limit allows fewer clients than the default of `limits.clientsMax`. */
+  readonly memoryClientsMax?: number | undefined;
   /** The TLS settings; `undefined` turns off encryption and client authentication. */
   readonly tls?: TlsConfig | undefined;
   /** The settings of the HTTP API, which is on by default. */
@@ -289,6 +291,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     healthOf: given('health'),
     priorityOf: new Map(members.flatMap(({ id, priority }) => (priority === undefined ? [] : [[id, priority]]))),
     node,
+    memoryClientsMax: resolveMemoryClientsMax(parsed.data, node),
     tls: resolveTlsConfig(parsed.data, source),
     http: parsed.data.http,
     etcd: parsed.data.etcd,
@@ -303,6 +306,16 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
  * when only this limit has changed.
  */
 const memoryLimitBytes = readCgroupMemoryLimit();
+
+/** @internal A `limits.clientsMax` in the file is never lowered. */
+export function resolveMemoryClientsMax(
+  file: z.infer<typeof clusterFileSchema>,
+  { memory, limits }: NodeConfig,
+  limitBytes = memoryLimitBytes,
+): number | undefined {
+  const count = countFittingClients(memory.budgetBytes, limitBytes, file.tls !== undefined);
+  return file.limits?.clientsMax === undefined && count < limits.clientsMax ? count : undefined;
+}
 
 /** @internal Resolves each setting from the file, from related settings, or from its default. Throws `CONFIG`. */
 export function resolveNodeConfig(

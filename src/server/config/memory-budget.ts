@@ -78,6 +78,17 @@ export function defaultBufferedBytesMax(budgetBytes: number, limitBytes: number)
   return Math.max(setting.min, Math.min(setting.default, Math.floor(spareBytes / 2)));
 }
 
+/** The memory of a client with a stream, including its share of the garbage (`npm run bench:run -- crowd`). */
+const clientBytes = { plain: 56 * 1_024, tls: 96 * 1_024 };
+/** `processOverheadBytes` covers this many clients. */
+const includedClientCount = 1_000;
+
+/** The clients that fit into a process whose memory is limited to `limitBytes`. */
+export function countFittingClients(budgetBytes: number, limitBytes: number, hasTls: boolean): number {
+  const spareBytes = Math.max(0, limitBytes - budgetBytes - processOverheadBytes);
+  return includedClientCount + Math.floor(spareBytes / clientBytes[hasTls ? 'tls' : 'plain']);
+}
+
 /** The limit of each part of the budget. */
 export function bytesMaxByPart({ store, raft }: NodeConfig): Record<MemoryBudgetPart, number> {
   return {

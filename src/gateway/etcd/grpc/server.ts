@@ -40,6 +40,9 @@ export const grpcLimits = {
   deadlineCheckMs: 100,
 };
 
+/** The calls of a crowd reach their deadlines together, and ending all at once would block the event loop. */
+const expiredPerCheckMax = 1_000;
+
 const methodsByPath = new Map(methodNames.map((name) => [grpcPath(name), name]));
 
 const plainResponse = {
@@ -227,8 +230,10 @@ export class GrpcServer {
 
   private expireCalls(): void {
     const nowMs = this.options.clock.nowMs();
+    let count = 0;
     for (const exchange of this.exchangesWithDeadline) {
       if (exchange.call.deadlineMs > nowMs) continue;
+      if (++count > expiredPerCheckMax) return;
       this.exchangesWithDeadline.delete(exchange);
       exchange.end(etcdErrors.deadlineExceeded);
     }

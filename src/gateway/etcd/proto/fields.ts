@@ -34,7 +34,7 @@ export function writeField(target: Buffer, start: number, tag: number, number: n
   let at = start;
   let rest = number;
   target[at++] = tag;
-  for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 0x80)) target[at++] = (rest % 0x80) | 0x80;
+  for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 0x80)) target[at++] = (rest & 0x7f) | 0x80;
   for (; rest >= 0x80; rest >>>= 7) target[at++] = rest | 0x80;
   target[at++] = rest;
   return at;
