@@ -28,7 +28,7 @@ export interface ApiMountsOptions {
 }
 
 /** With more connections than this, even parsing their requests or writing their responses would make a tick too long. */
-export const crowdConnectionsMin = 768;
+export const crowdConnectionsMin = 600;
 
 /** A connection that has sent a request to an API. */
 export class ApiConnection implements ApiCaller, BufferHolder {

@@ -3,10 +3,10 @@
 
 import type { Socket } from 'node:net';
 
-/** A chunk costs 1, so ordinary traffic stays below this. */
-export const inputCostPerTickMax = 1_024;
+/** A chunk costs 1. */
+export const inputCostPerTickMax = 512;
 /** A disconnect also closes the socket and ends its streams. */
-export const disconnectCost = 8;
+export const disconnectCost = 4;
 /** A larger chunk is never held, because no buffer budget would count it. */
 const heldChunkBytesMax = 4_096;
 /** Below this cost the count runs on across ticks, which saves a callback in most of them. */

@@ -100,14 +100,14 @@ export const etcdApiMutants: readonly Mutant[] = [
     [
       'the steps of a transaction see its later writes',
       'kv/txn.ts',
-      'hasChanged ? revision - 1 : revision',
+      'lastWrite === undefined ? revision : revision - 1',
       'revision',
       stepsTest,
     ],
     [
       'a transaction that wrote nothing reads the revision before it',
       'kv/txn.ts',
-      'hasChanged ? revision - 1 : revision',
+      'lastWrite === undefined ? revision : revision - 1',
       'revision - 1',
       'a branch without writes reads the revision at which the compares were evaluated',
     ],
