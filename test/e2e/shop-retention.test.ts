@@ -64,6 +64,8 @@ test('the shop is no larger after 60 days than after 30, and refuses an order th
     }
     for (const figure of ['keys', 'bytes'] as const)
       expect(sizes[1]?.[figure]).toBeLessThanOrEqual(1.05 * (sizes[0]?.[figure] ?? 0));
+    const latest = (await call('order', 'latest', 'broke')) as object[];
+    expect(latest.slice(0, 2)).toEqual([placed.at(-1), placed.at(-7)]);
     await expect(call('order', 'place', placed[0])).rejects.toThrow('has expired');
     await expect(call('order', 'place', { ...placed[0], order: 'o1' })).rejects.toThrow('must begin with');
     await expect(call('order', 'place', { ...placed[0], order: '9999999999999-1' })).rejects.toThrow('ahead');

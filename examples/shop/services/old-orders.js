@@ -27,7 +27,7 @@ async function removeOrder({ kv, orders, events, checkouts, participants }, orde
   await kv.transact(async (tx) => {
     const row = await orders.in(tx).get(order);
     if (row === undefined) return;
-    orders.in(tx).delete(order);
+    await orders.in(tx).delete(order);
     // Until now, an operator could have retried a rejected order.
     if (row.value.paidCents === undefined) await events.in(tx).finish(order, { expected: 1 });
   });

@@ -33,10 +33,9 @@ export async function start(kv, supervise) {
   const [users, inventory, payment] = await Promise.all(
     ['user', 'inventory', 'payment'].map((name) => createRpcClient(kv, name)),
   );
-  const orders = kv.collection(
-    'order/orders/',
-    Order.extend({ paidCents: z.int().optional(), approvedBy: Id.optional() }),
-  );
+  const orders = kv
+    .collection('order/orders/', Order.extend({ paidCents: z.int().optional(), approvedBy: Id.optional() }))
+    .indexed('order/orders-by/', { user: { key: ({ user }) => [user] } });
   const events = orderEvents(kv);
   const requests = once(kv, 'order/requests/');
   const checkouts = task(kv, 'order/checkouts/', { input: Order, attempts: 10, backoffMs: 100 });
@@ -55,7 +54,7 @@ export async function start(kv, supervise) {
       },
       // Confirmations run in order, so the stock and the money have moved before this one.
       async confirm({ tx }) {
-        orders.in(tx).put(order, { ...data, paidCents: cents, ...(approvedBy && { approvedBy }) });
+        await orders.in(tx).put(order, { ...data, paidCents: cents, ...(approvedBy && { approvedBy }) });
         const completed = { type: 'Completed', data: { order, user, cents } };
         await events.in(tx).append(order, [completed], { expected: 1 });
         await events.in(tx).finish(order, { expected: 2 });
@@ -74,10 +73,16 @@ export async function start(kv, supervise) {
       const data = Order.parse(input);
       return requests(data.order, data, async (tx) => {
         checkOrderId(data.order, kv.clock.wallMs());
-        orders.in(tx).put(data.order, data);
+        await orders.in(tx).put(data.order, data);
         await events.in(tx).append(data.order, [{ type: 'Placed', data }], { expected: 0 });
         await checkouts.in(tx).start(data, { id: data.order });
       });
+    },
+
+    /** A user's latest orders. The index sorts them by id, which begins with the time. */
+    async latest(input) {
+      const { entries } = await orders.page('user', { equals: [Id.parse(input)], reverse: true, limit: 10 });
+      return entries.map(({ value }) => value);
     },
 
     async status(input) {
