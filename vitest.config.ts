@@ -1,6 +1,7 @@
 // The test tiers as Vitest projects. `npm test` runs quick and smoke; CONTRIBUTING.md describes all of them.
 
 import { availableParallelism } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import { defineConfig, type TestProjectInlineConfiguration, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isCi } from './test/ci.js';
@@ -72,6 +73,8 @@ export default defineConfig({
         // Loading and warming up the sources for each file would take longer than the short form of its tests.
         // The full form also measures CPU time and memory, which the garbage of other files would distort.
         isolate: isFullRun,
+        // The examples import the package by its name, and this tier runs without a build.
+        alias: { 'kvorum/kit': fileURLToPath(new URL('src/kit/index.ts', import.meta.url)) },
         ...(isFullRun ? {} : inMemory),
         ...workerPerCore,
       }),

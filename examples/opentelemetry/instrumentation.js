@@ -1,16 +1,86 @@
-// Turns the requests of every kvorum client in this process into OpenTelemetry spans. Copy this file into a
-// service, and call `instrumentKvorum` once at startup.
+// Turns the requests, events and tasks of this process into OpenTelemetry spans. Copy this file into a service, and
+// call `instrumentKvorum` once at startup.
 
 import { tracingChannel } from 'node:diagnostics_channel';
-import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { context, createTraceState, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { setTracer } from 'kvorum/kit';
 
-/** Starts to record spans, and returns a function that stops it. */
-export function instrumentKvorum(tracer = trace.getTracer('kvorum')) {
+/** Starts to record spans, and returns a function that stops it. With `background`, requests outside a span get spans too. */
+export function instrumentKvorum(tracer = trace.getTracer('kvorum'), { background = false } = {}) {
+  setTracer((operation) => startKitSpan(tracer, operation));
+  const stopRequests = traceRequests(tracer, background);
+  return () => {
+    setTracer(undefined);
+    stopRequests();
+  };
+}
+
+/** The operations that OpenTelemetry's conventions for messaging know. Steps are internal spans. */
+const messagingByKind = {
+  create: { type: 'create', spanKind: SpanKind.PRODUCER },
+  process: { type: 'process', spanKind: SpanKind.CONSUMER },
+  flush: { type: 'process', spanKind: SpanKind.CONSUMER },
+};
+
+function startKitSpan(tracer, { kind, prefix, id, name, attempt, parent, links = [] }) {
+  const messaging = messagingByKind[kind];
+  const attributes = {
+    'messaging.system': 'kvorum',
+    'messaging.operation.name': kind,
+    'messaging.operation.type': messaging?.type,
+    'messaging.destination.name': prefix,
+    'messaging.message.id': id,
+    [messaging ? 'kvorum.event.type' : 'kvorum.step']: name,
+    'kvorum.attempt': attempt,
+  };
+  const options = {
+    kind: messaging?.spanKind,
+    attributes,
+    links: links.map((link) => ({ context: toSpanContext(link) })),
+  };
+  const parentContext = toContext(parent);
+  const span = tracer.startSpan(`${kind} ${messaging ? prefix : name}`, options, parentContext);
+  const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+  const flags = traceFlags.toString(16).padStart(2, '0');
+  return {
+    context: { traceparent: `00-${traceId}-${spanId}-${flags}`, tracestate: traceState?.serialize() },
+    run: (fn) => context.with(trace.setSpan(parentContext, span), fn),
+    end(failure) {
+      if (failure !== undefined) {
+        span.setAttribute('error.type', String(failure.error?.code ?? failure.error?.name ?? '_OTHER'));
+        span.setStatus({ code: SpanStatusCode.ERROR });
+      }
+      span.end();
+    },
+  };
+}
+
+function toContext(parent) {
+  if (parent === 'active') return context.active();
+  return parent === 'none' ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, toSpanContext(parent));
+}
+
+/** The kit has validated the fields. They are converted here because the service's propagator may not be the W3C one. */
+function toSpanContext({ traceparent, tracestate }) {
+  const [, traceId, spanId, flags] = traceparent.split('-');
+  return {
+    traceId,
+    spanId,
+    traceFlags: parseInt(flags, 16),
+    traceState: tracestate && createTraceState(tracestate),
+    isRemote: true,
+  };
+}
+
+function traceRequests(tracer, background) {
   const channel = tracingChannel('kvorum.request');
   const spans = new WeakMap();
   const subscribers = {
     // `start` runs in the caller's async context, so the caller's active span becomes the parent.
     start(request) {
+      // Each poll and claim of a worker would otherwise begin a trace, or extend one that has ended.
+      const parent = trace.getActiveSpan();
+      if (!background && !parent?.isRecording() && !parent?.spanContext().isRemote) return;
       // Keys are left out, because they often contain personal data. `request.key` has the key.
       const attributes = { 'db.system.name': 'kvorum', 'db.operation.name': request.operation };
       spans.set(request, tracer.startSpan(`kvorum ${request.operation}`, { kind: SpanKind.CLIENT, attributes }));

@@ -3,6 +3,8 @@
 export type { HandlerContext } from './common/context.js';
 export { Fatal, type ErrorDetails, type ErrorRecord } from './common/errors.js';
 export type { CloseOptions, Running } from './common/running.js';
+export type { TraceContext } from './common/trace-context.js';
+export { setTracer, type TracedOperation, type Tracer, type TraceSpan } from './common/tracer.js';
 export type { SpecInput, SpecValue, ValueSpec, VersionedSchema } from './common/values.js';
 export type { Blocked } from './log/layout.js';
 export { log } from './log/log.js';

@@ -6,6 +6,8 @@
 
 export { checkName, checkPrefix } from './common/arguments.js';
 export { newId } from './common/ids.js';
+export { parseTraceContext } from './common/trace-context.js';
+export type { TraceSource } from './common/tracer.js';
 export { createValueSerializer, jsonSpec, schemalessSerializer } from './common/values.js';
 export { skipEvent } from './log/cursors.js';
 export { EventFormats } from './log/formats.js';

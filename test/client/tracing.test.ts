@@ -3,21 +3,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { inspect } from 'node:util';
-import {
-  context,
-  ROOT_CONTEXT,
-  SpanKind,
-  SpanStatusCode,
-  type Context,
-  type ContextManager,
-  type Tracer,
-} from '@opentelemetry/api';
+import { context, SpanKind, SpanStatusCode, type Tracer } from '@opentelemetry/api';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import { withCallContext } from '../../src/client/call-errors.js';
 import type { RequestTrace } from '../../src/client/index.js';
 import { isTraced, traceRequest } from '../../src/client/tracing.js';
+import { contextManager } from '../context-manager.js';
 import { withNode } from '../kit/log-fixture.js';
 
 const channel = tracingChannel<string, RequestTrace>('kvorum.request');
@@ -109,19 +102,6 @@ test('a store that is bound to start reaches the later events, but not the calle
     expect([seen.sort(), store.getStore()]).toEqual([['get', 'put'], undefined]);
   }));
 
-/** What the Node SDK of OpenTelemetry installs. */
-function contextManager(): ContextManager {
-  const storage = new AsyncLocalStorage<Context>();
-  const manager: ContextManager = {
-    active: () => storage.getStore() ?? ROOT_CONTEXT,
-    with: (active, fn, self, ...args) => storage.run(active, () => fn.apply(self, args)),
-    bind: (_active, target) => target,
-    enable: () => manager,
-    disable: () => (storage.disable(), manager),
-  };
-  return manager;
-}
-
 test('the OpenTelemetry example records client spans below the active span', async () => {
   const path = new URL('../../examples/opentelemetry/instrumentation.js', import.meta.url).href;
   const { instrumentKvorum } = (await import(path)) as { instrumentKvorum: (tracer: Tracer) => () => void };
@@ -139,8 +119,9 @@ test('the OpenTelemetry example records client spans below the active span', asy
       await kv.get('a', { revision: 1, signal: AbortSignal.abort() }).catch(() => undefined);
       return [span.spanContext().spanId, put.revision];
     });
+    await kv.get('outside a span');
     stop();
-    await kv.get('a');
+    await tracer.startActiveSpan('later', () => kv.get('a'));
     const shared = { kind: SpanKind.CLIENT, parentSpanContext: { spanId: parentId } };
     const [unset, failed] = [{ code: SpanStatusCode.UNSET }, { code: SpanStatusCode.ERROR }];
     expect(exporter.getFinishedSpans()).toMatchObject([

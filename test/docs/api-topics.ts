@@ -52,6 +52,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic('Apply a request once', 'once', /^Once/),
     topic('Discover services', 'service Service', /^(Service|Instance|Register|Discovery)/),
     topic('Migrate data', 'migrate', /^Migrat/),
+    topic('Trace across services', 'setTracer', /^Trace/),
     topic('Shared by all parts', 'HandlerContext Running Fatal', /^(Close|Error|Spec|Value|Versioned)/),
   ],
   'kvorum/server': [

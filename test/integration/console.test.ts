@@ -8,7 +8,7 @@ import type { Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { connect, type KvorumClient } from '../../src/client/index.js';
-import { Fatal, log, service, task } from '../../src/kit/index.js';
+import { Fatal, log, service, setTracer, task } from '../../src/kit/index.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import {
   cleanUpAll,
@@ -433,7 +433,13 @@ describeWithProgram('chromium', 'the web console', (path) => {
     );
     worker.on('error', () => undefined);
     await approvals.schedule('new-year', { cron: '0 0 1 1 *', timeZone: 'Europe/Oslo', input: { note: 'report' } });
-    const waiting = await approvals.start({ note: markup }, { id: 'order/7' });
+    const traceId = '4bf92f35'.repeat(4);
+    setTracer(() => ({
+      context: { traceparent: `00-${traceId}-${'1'.repeat(16)}-01` },
+      run: (fn) => fn(),
+      end: () => undefined,
+    }));
+    const waiting = await approvals.start({ note: markup }, { id: 'order/7' }).finally(() => setTracer(undefined));
     const ids = Array.from({ length: 52 }, (_, n) => `mail-${n + 10}`);
     await Promise.allSettled(ids.map(async (id) => (await approvals.start({ note: 'bulk' }, { id })).result()));
 
@@ -453,6 +459,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await page.getByLabel('Task id').fill('order/7');
     await click('Find');
     await shows('Waits for the message');
+    await shows(traceId);
     await shows(markup, region('Input'));
     await shows('"sku": "tea"', region('Timeline'));
     await screenshot('task');

@@ -38,6 +38,7 @@ export interface Task {
   readonly id: string;
   readonly state: TaskState;
   readonly attempts: number;
+  readonly traceparent?: string;
   readonly createdMs: number;
   readonly key?: string;
   readonly dueMs?: number;

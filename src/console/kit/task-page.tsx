@@ -80,7 +80,7 @@ export function TaskPage({ prefix, id }: { readonly prefix: ByteString; readonly
 }
 
 function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
-  const { id, state, attempts, key, dueMs, waitingFor, decision, code } = task;
+  const { id, state, attempts, key, dueMs, waitingFor, decision, code, traceparent } = task;
   return (
     <Card
       title={`Task ${formatKey(encodeUtf8(id))}`}
@@ -99,6 +99,7 @@ function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task:
           'Next attempt': dueMs === undefined || waitingFor ? '–' : formatTime(dueMs),
           'Saga decision': decision ?? '–',
           'Handler version': code ?? '–',
+          ...(traceparent !== undefined && { 'Trace id': <code>{traceparent.split('-')[1]}</code> }),
         }}
       />
       <footer>

@@ -17,6 +17,8 @@ export const headerDescriptions = {
   'Kvorum-Guard': 'A fencing token, a space and the percent-encoded lock key. 409 unless the lock is held.',
   'Idempotency-Key': '1 to 255 ASCII characters. Requests with the same key are applied once, for an hour.',
   'Last-Event-ID': 'Resumes after this revision. Overrides after and current.',
+  traceparent: 'With trace: the W3C trace context. An invalid one is ignored.',
+  tracestate: 'With trace: the W3C vendor data. It is ignored if it is invalid or has more than 512 characters.',
 } as const;
 
 export type HeaderName = keyof typeof headerDescriptions;

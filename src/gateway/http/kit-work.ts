@@ -19,6 +19,7 @@ import {
   parseLogSettings,
   parseRetryOptions,
   parseTaskRecord,
+  parseTraceContext,
   prepareAppend,
   preparePublish,
   schemalessSerializer,
@@ -26,6 +27,7 @@ import {
   TaskKeys,
   TaskQueueClient,
   trim,
+  type TraceSource,
   type ValuePreview,
 } from '../../kit/internal.js';
 import { taskNotFoundError } from './kit-admin.js';
@@ -37,6 +39,13 @@ import { awaitChanges, watchRequestAfter } from './watch-queue.js';
 /** The share of requests that also trim their log. It keeps a log bounded that no client of the kit uses. */
 const logTrimProbability = 1 / 64;
 
+type TracedRouteContext = RouteContext<{ readonly trace?: boolean | undefined }>;
+
+/** Proxies add trace headers on their own, so these are stored only on request. The tracer of an embedding process is not used. */
+function traceSourceOf({ parameters, request }: TracedRouteContext): TraceSource {
+  return () => (parameters.trace === true ? parseTraceContext(request.headers) : undefined);
+}
+
 export interface PublishEventRequest {
   readonly type: string;
   readonly data: unknown;
@@ -46,7 +55,7 @@ export interface PublishEventRequest {
 }
 
 export function publishEvent(
-  context: RouteContext,
+  context: TracedRouteContext,
   client: KvorumClient,
   prefix: string,
   event: PublishEventRequest,
@@ -71,12 +80,12 @@ export function publishEvent(
     store.acceptSettings(about);
     if (store.needsTrimming && kv.clock.random() < logTrimProbability) await trim(client, keys).catch(() => undefined);
     if (stream !== undefined && expected !== undefined) {
-      const append = prepareAppend(store, [stream, [event], { expected }]);
+      const append = prepareAppend(store, [stream, [event], { expected }], undefined, traceSourceOf(context));
       respondWith({ id: assertDefined(append.ids[0], 'the id of the event'), streamVersion: append.newVersion });
       await commitAppend(store, append);
       return;
     }
-    const { id, value } = preparePublish(store, event);
+    const { id, value } = preparePublish(store, event, undefined, traceSourceOf(context));
     await store.checkSettingsAndPosition();
     respondWith({ id });
     await kv.txn({ success: [{ putStamped: keys.eventsPrefix, value }] });
@@ -92,7 +101,7 @@ export interface StartTaskRequest {
 }
 
 export async function startTask(
-  context: RouteContext,
+  context: TracedRouteContext,
   client: KvorumClient,
   prefix: string,
   given: StartTaskRequest,
@@ -110,11 +119,8 @@ export async function startTask(
     ['start', checkPrefix(prefix)],
     async (kv, respondWith) => {
       respondWith({ ...generated, isNew: true });
-      const { isNew } = await new TaskQueueClient(kv, prefix, formats, parseRetryOptions({})).start(input, {
-        id,
-        key,
-        at,
-      });
+      const queue = new TaskQueueClient(kv, prefix, formats, parseRetryOptions({}));
+      const isNew = await queue.startWithTrace(input, { id, key, at }, traceSourceOf(context));
       respondWith({ ...generated, isNew });
     },
   );

@@ -11,6 +11,9 @@ import { toErrorRecord } from '../common/errors.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { isRefusedForSpace } from '../common/reserve.js';
+import { stampRevision } from '../common/stamps.js';
+import { parseTraceContext, type StoredTrace } from '../common/trace-context.js';
+import { continueTrace, withSpan, type TracedOperation } from '../common/tracer.js';
 import { buildCursorUpdate, isCursorUnmoved, readCursor, writeCursor, type CursorState } from './cursors.js';
 import type { PageEvent } from './event-reader.js';
 import { commitBatch } from './full-store.js';
@@ -32,9 +35,11 @@ export interface BatchHandler {
   readonly contextIdPrefix: string;
   readonly timeoutMs: number;
   readonly flush: FollowOptions['flush'];
+  /** The handler only passes each event on to a task, so the task gets the span. */
+  readonly startsTasks?: boolean;
   /** Runs before the handlers of each batch. */
   prepare?(events: readonly PageEvent[], signal: AbortSignal): Promise<void>;
-  handle(record: EventRecord, position: string, context: HandlerContext): unknown;
+  handle(record: EventRecord, position: string, context: HandlerContext, trace: StoredTrace | undefined): unknown;
 }
 
 interface EventFailure {
@@ -119,7 +124,10 @@ export class FollowerBatch {
     const limit = { clock: kv.clock, label: 'flush', timeoutMs, signal };
     try {
       if (flush !== undefined && this.#scopesByEventIndex.size > 0)
-        await runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal }));
+        await withSpan(
+          () => this.#describeFlush(),
+          () => runWithTimeLimit(limit, (controller) => flush({ signal: controller.signal })),
+        );
     } catch (error) {
       signal.throwIfAborted();
       return this.#handledEventCount > 1 ? { kind: 'retry', batchSize: 1 } : this.#markBlocked(error);
@@ -128,6 +136,20 @@ export class FollowerBatch {
     if (late !== undefined)
       return late > 0 ? { kind: 'retry', batchSize: late } : this.#markBlocked(unawaitedCallError());
     return this.#commit(commit);
+  }
+
+  #describeFlush(): TracedOperation {
+    const handled = this.#events.slice(0, this.#handledEventCount);
+    const links = handled.flatMap(({ record }) =>
+      record instanceof KvorumError ? [] : (parseTraceContext(record?.header.trace) ?? []),
+    );
+    return { kind: 'flush', prefix: this.#handler.contextIdPrefix, parent: 'none', links };
+  }
+
+  /** A new follower reads the whole log, and must not extend the traces of requests that ended long ago. */
+  #traceOf({ header }: EventRecord, position: string): StoredTrace | undefined {
+    const context = parseTraceContext(header.trace);
+    return context && stampRevision(position) < this.#state.createRevision ? { ...context, isLink: true } : context;
   }
 
   async #handleAll(tx: TransactionScope): Promise<DetachedCommit> {
@@ -173,9 +195,10 @@ export class FollowerBatch {
     const { kv, timeoutMs } = this.#handler;
     const { shutdown, isStalledTooLong } = this.#conditions;
     const limit = { clock: kv.clock, label: 'the handler', timeoutMs, signal: shutdown.handlerAbortSignal };
-    try {
-      await runWithTimeLimit(limit, (controller) =>
-        this.#handler.handle(record, position, {
+    const trace = this.#traceOf(record, position);
+    const handle = (): Promise<void> =>
+      runWithTimeLimit(limit, (controller) => {
+        const context = {
           tx,
           id,
           attempt,
@@ -184,8 +207,19 @@ export class FollowerBatch {
           get signal() {
             return controller.signal;
           },
-        }),
-      );
+        };
+        return this.#handler.handle(record, position, context, trace);
+      });
+    const describe = (): TracedOperation => ({
+      kind: 'process',
+      prefix: this.#handler.contextIdPrefix,
+      id: eventId,
+      name: record.header.type,
+      attempt,
+      ...continueTrace(trace),
+    });
+    try {
+      await (this.#handler.startsTasks === true ? handle() : withSpan(describe, handle));
     } catch (error) {
       const isOutage = isOverTimeLimit(error) ? tx.isReading : isTransient(error);
       if (isOutage && !(isStalledTooLong && this.#handledEventCount === 0)) this.#outageError = error;

@@ -4,11 +4,12 @@
 import type { CallOptions, Kvorum } from '../../client/index.js';
 import { readPages } from '../common/pages.js';
 import { extractStamp } from '../common/stamps.js';
+import { parseTraceContext, type TraceContext } from '../common/trace-context.js';
 import { listCursors } from './cursors.js';
 import { LogKeys, parseLogSettings, parseEvent, type Cursor, type EventHeader } from './layout.js';
 import type { FollowerReport } from './types.js';
 
-export interface StoredEvent extends EventHeader {
+export interface StoredEvent extends Omit<EventHeader, 'trace'>, Partial<TraceContext> {
   /** `undefined` if the event was read from its stream. */
   readonly position: string | undefined;
   /** The encoded data; empty if the event is erased. */
@@ -46,7 +47,9 @@ export async function* listEvents(
       const isHeaderOnly = stream === undefined && homeStream !== undefined;
       const stored = isHeaderOnly ? await kv.get(keys.streamEventKey(homeStream, version), call) : undefined;
       const { header, body } = stored === undefined ? found : parseEvent(stored);
-      yield { position: stream === undefined ? extractStamp(entry.keyText) : undefined, ...header, body };
+      const { trace, ...fields } = header;
+      const position = stream === undefined ? extractStamp(entry.keyText) : undefined;
+      yield { position, ...fields, ...parseTraceContext(trace), body };
     }
   }
 }

@@ -3,6 +3,7 @@
 
 import type { ErrorRecord } from '../common/errors.js';
 import { parseRecord, tryParseRecord } from '../common/json-record.js';
+import type { StoredTrace } from '../common/trace-context.js';
 
 const versionDigits = 12;
 export const streamVersionMax = 16 ** versionDigits - 2;
@@ -134,6 +135,7 @@ export interface EventHeader {
   readonly stream?: string | undefined;
   readonly version?: number | undefined;
   readonly erased?: true | undefined;
+  readonly trace?: StoredTrace | undefined;
 }
 
 export interface EventRecord {

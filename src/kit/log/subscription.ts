@@ -90,6 +90,7 @@ function createTaskPerEventHandler({ kv }: LogStore, tasks: EventTaskQueue): Bat
     contextIdPrefix: tasks.prefix,
     timeoutMs: startTimeoutMs,
     flush: undefined,
+    startsTasks: true,
     async prepare(events, signal) {
       const ids = events.filter(({ record }) => record !== undefined).map(({ id }) => id);
       const found =
@@ -101,11 +102,11 @@ function createTaskPerEventHandler({ kv }: LogStore, tasks: EventTaskQueue): Bat
             );
       taken = new Set(ids.filter((_, at) => found[at] !== undefined));
     },
-    handle({ header, body }, position, { tx }) {
+    handle({ header, body }, position, { tx }, trace) {
       const id = taken.has(header.id) ? `${header.id}.${position}` : header.id;
       taken.add(id);
-      const input: TaskInputEventHeader = { ...header, position };
-      tasks.startEncoded(tx, encodeEvent(input, body), { id, key: header.stream });
+      const input: TaskInputEventHeader = { ...header, trace: undefined, position };
+      tasks.startEncoded(tx, encodeEvent(input, body), { id, key: header.stream, trace });
     },
   };
 }

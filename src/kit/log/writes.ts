@@ -10,6 +10,7 @@ import { retryUntilResponse } from '../common/commit.js';
 import { newId } from '../common/ids.js';
 import { readPages } from '../common/pages.js';
 import { stampAfterRevision, extractStamp } from '../common/stamps.js';
+import { traceCreation, type TraceSource } from '../common/tracer.js';
 import { encodeEvent, parseEvent, streamVersionMax } from './layout.js';
 import { prepareToWrite } from './retention.js';
 import type { LogStore } from './store.js';
@@ -36,10 +37,12 @@ export function preparePublish(
   store: LogStore,
   event: unknown,
   tx?: TransactionScope,
+  traceOf: TraceSource = traceCreation,
 ): { id: string; value: Uint8Array } {
   const { type, body } = store.formats.encode('publish', event);
   const id = newId(store.kv, tx);
-  return { id, value: encodeEvent({ id, type, timeMs: Math.floor(store.kv.clock.wallMs()) }, body) };
+  const trace = traceOf(store.keys.prefix, id, type);
+  return { id, value: encodeEvent({ id, type, timeMs: Math.floor(store.kv.clock.wallMs()), trace }, body) };
 }
 
 /** The arguments of `append`, not yet validated. */
@@ -66,6 +69,7 @@ export function prepareAppend(
   store: LogStore,
   [stream, events, options]: AppendArguments,
   tx?: TransactionScope,
+  traceOf: TraceSource = traceCreation,
 ): PreparedAppend {
   const { kv, keys, formats } = store;
   if (store.keepMs !== undefined) {
@@ -88,7 +92,8 @@ export function prepareAppend(
     const { type, body } = formats.encode('append', event);
     const header = { id: newId(kv, tx), type, timeMs, stream, version: expectedVersion + at + 1 };
     const key = keys.streamEventKey(stream, header.version);
-    return { id: header.id, key, value: encodeEvent(header, body), header: encodeEvent(header) };
+    const trace = traceOf(keys.prefix, header.id, type);
+    return { id: header.id, key, value: encodeEvent({ ...header, trace }, body), header: encodeEvent(header) };
   });
   return {
     stream,

@@ -236,12 +236,12 @@ export class TaskAdmin {
   ): Promise<StateChangePlan> {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = location.queueEntry;
-    const { hash, key, createdMs, decision, round = 0 } = record.header;
+    const { hash, key, createdMs, trace, decision, round = 0 } = record.header;
     const { envelope } = unwrapEnvelope(record);
     const history = readCurrentHistory(layout, id, record.header, envelope);
     const isKept = history !== undefined && envelope?.history !== undefined;
     const repeatFrom = isKept ? await this.#findFirstStepToRepeat(id, history, steps) : undefined;
-    const header = { hash, key, createdMs, round: decision === 'undo' ? round + 1 : round, repeatFrom };
+    const header = { hash, key, createdMs, trace, round: decision === 'undo' ? round + 1 : round, repeatFrom };
     const success = [
       { delete: location.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),

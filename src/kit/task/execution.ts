@@ -8,6 +8,7 @@ import { backoffMs } from '../common/backoff.js';
 import { isTransient } from '../common/commit.js';
 import { describeError } from '../common/errors.js';
 import { schemalessSerializer } from '../common/values.js';
+import { continueTrace, withSpan, type TracedOperation } from '../common/tracer.js';
 import { cancelChildren, suspendIfChildrenAreOpen } from './children.js';
 import type { Claim } from './claim.js';
 import {
@@ -49,6 +50,7 @@ export class TaskExecution {
   /** No further step, undo or confirm begins. */
   #isDraining = false;
   #isStopping = false;
+  #lastFailure: { readonly error: unknown } | undefined;
 
   constructor(host: ExecutionHost, claim: Claim, callCounter: UserCallCounter) {
     this.claim = claim;
@@ -75,7 +77,20 @@ export class TaskExecution {
   }
 
   /** Resolves when the task has left this worker. Fails only if the store refuses to move it. */
-  async execute(): Promise<void> {
+  execute(): Promise<void> {
+    return withSpan(
+      () => ({ ...this.#describeSpan('process'), ...continueTrace(this.claim.record.trace) }),
+      () => this.#advance(),
+      () => this.#lastFailure,
+    );
+  }
+
+  #describeSpan(kind: TracedOperation['kind'], name?: string): TracedOperation {
+    const { queueEntry, attempt } = this.claim;
+    return { kind, prefix: this.#host.queue.layout.prefix, id: queueEntry.id, name, attempt, parent: 'active' };
+  }
+
+  async #advance(): Promise<void> {
     const { claim } = this;
     try {
       if (claim.mayHaveSteps) await claim.loadJournal();
@@ -182,8 +197,9 @@ export class TaskExecution {
   #createSteps(run: HandlerRun): StepRunner {
     const beforeStep = (): void => this.#throwIfStopping();
     const reportError = (error: unknown): void => void this.#reportFailure(error);
+    const describeSpan = (name: string): TracedOperation => this.#describeSpan('step', name);
     return new StepRunner(
-      { queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, reportError },
+      { queue: this.#host.queue, claim: this.claim, taskId: this.#id, beforeStep, reportError, describeSpan },
       run,
     );
   }
@@ -260,7 +276,10 @@ export class TaskExecution {
       for (const [index, step] of kind === 'undo' ? steps.reverse() : steps) {
         if (step[kind] === undefined || claim.journal.stepAt(index)?.state === settled) continue;
         current = step;
-        await this.#confirmOrUndoStep(kind, index, step);
+        await withSpan(
+          () => this.#describeSpan(kind, step.name),
+          () => this.#confirmOrUndoStep(kind, index, step),
+        );
       }
     } catch (error) {
       if (await this.#handleInterruption(error)) return;
@@ -385,6 +404,7 @@ export class TaskExecution {
   }
 
   #reportFailure(cause: unknown, step?: string): TaskFailure {
+    this.#lastFailure = { error: cause };
     const record = { ...describeError(cause), ...(step === undefined ? {} : { step }) };
     this.#host.reportError(new Error(`task ${this.#id}, attempt ${this.claim.attempt}: ${record.message}`, { cause }));
     return record;

@@ -4,6 +4,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, RangeOptions } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
 import { extractStamp, stampRevision } from '../common/stamps.js';
+import { parseTraceContext } from '../common/trace-context.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
 import { prefixRangeEnd, firstStampOfRevision, timedKey, type TaskKeys } from './layout.js';
@@ -212,6 +213,7 @@ export function buildStatus(
     state: location?.isStuck === true ? 'stuck' : (location?.state ?? record.outcome ?? 'ready'),
     attempts: location?.queueEntry.attempt ?? record.attempts ?? 0,
     createdMs,
+    ...parseTraceContext(record.trace),
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => value !== undefined)),
   };
 }

@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { ErrorDetails, ErrorRecord } from '../common/errors.js';
+import type { StoredTrace } from '../common/trace-context.js';
 import type { ScheduleTiming } from './schedule-types.js';
 import type { SkippedSteps, TaskWait } from './types.js';
 
@@ -58,6 +59,7 @@ export interface TaskRecord {
   readonly hash: string;
   readonly key?: string | undefined;
   readonly createdMs: number;
+  readonly trace?: StoredTrace | undefined;
   /** The time in the key under which it was last delayed. */
   readonly dueMs?: number | undefined;
   /** Its last backoff, or sleep for a duration. Unlike a sleep until a date, it is wrong if the clock was. */

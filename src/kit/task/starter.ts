@@ -8,6 +8,8 @@ import { checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint, newId, waitForStableIds } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
+import type { StoredTrace } from '../common/trace-context.js';
+import { traceCreation, type TraceSource } from '../common/tracer.js';
 import { longestKeepMs, readWorkers } from './queue-workers.js';
 import { buildMoveToDelayed, buildMoveToReady } from './moves.js';
 import { encodeStoredRecord, parseTaskRecord } from './records.js';
@@ -23,6 +25,7 @@ export interface NewTask {
   readonly input: Uint8Array;
   /** The fingerprint of the input. */
   readonly inputHash: string;
+  readonly trace: StoredTrace | undefined;
 }
 
 /** For each transaction, the tasks that it starts. The calls read concurrently, but write in call order. */
@@ -46,7 +49,7 @@ export class TaskStarter {
   }
 
   /** Validates the arguments of `start`. */
-  prepare(value: unknown, options: StartOptions, tx?: TransactionScope): NewTask {
+  prepare(value: unknown, options: StartOptions, tx?: TransactionScope, traceOf: TraceSource = traceCreation): NewTask {
     const { kv, layout, inputFormat } = this.#queue;
     const given = checkOptions(options, 'start', ['id', 'key', 'at']);
     const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
@@ -56,6 +59,7 @@ export class TaskStarter {
       dueMs: given.at === undefined ? undefined : checkTime(given.at),
       input: inputFormat.encode('start', layout.prefix + id, value),
       inputHash: fingerprint(value),
+      trace: traceOf(layout.prefix, id),
     };
   }
 
@@ -146,9 +150,12 @@ export class TaskStarter {
     throw new KvorumError('CONFLICT', message, { details: { id } });
   }
 
-  #buildStartSteps({ id, key, dueMs, input, inputHash }: NewTask, createdMs: number): (PutStep | PutStampedStep)[] {
+  #buildStartSteps(
+    { id, key, dueMs, input, inputHash, trace }: NewTask,
+    createdMs: number,
+  ): (PutStep | PutStampedStep)[] {
     const { layout, clusterClock } = this.#queue;
-    const header = { hash: inputHash, key, createdMs };
+    const header = { hash: inputHash, key, createdMs, trace };
     if (dueMs !== undefined && dueMs > clusterClock.wallMs()) {
       return buildMoveToDelayed(layout, { id, key }, { header, payload: input }, dueMs);
     }

@@ -7,6 +7,7 @@ import { requireScopeControl } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../common/arguments.js';
 import { Fatal } from '../common/errors.js';
 import { schemalessSerializer } from '../common/values.js';
+import { withSpan, type TracedOperation } from '../common/tracer.js';
 import { defineChildrenStep } from './children.js';
 import type { Claim } from './claim.js';
 import { rethrowAsFatal, interruptedError, JournalMismatch } from './errors.js';
@@ -37,6 +38,7 @@ export interface StepHost {
   /** Throws if no further step may run. */
   readonly beforeStep: () => void;
   readonly reportError: (error: unknown) => void;
+  readonly describeSpan: (stepName: string) => TracedOperation;
 }
 
 /** A step that the handler has reached. */
@@ -124,7 +126,12 @@ export class StepRunner {
         this.#host.beforeStep();
         // Set before `run` is called, so that a step inside it is rejected.
         this.#runningStep = Promise.resolve().then(() =>
-          step.kind === undefined ? this.#executeStep(index, step) : this.#executeWait(index, step),
+          step.kind === undefined
+            ? withSpan(
+                () => this.#host.describeSpan(name),
+                () => this.#executeStep(index, step),
+              )
+            : this.#executeWait(index, step),
         );
         await this.#runningStep;
         // An error would run the handler's `catch` and `finally` blocks, although the task goes on later.

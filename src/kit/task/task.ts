@@ -11,6 +11,7 @@ import {
   type SpecValue,
   type ValueSpec,
 } from '../common/values.js';
+import type { TraceSource } from '../common/tracer.js';
 import { TaskAdmin } from './admin.js';
 import { unwrapEnvelope } from './envelope.js';
 import { TaskKeys } from './layout.js';
@@ -30,7 +31,7 @@ import {
   type QueueContext,
   type RetrySettings,
 } from './settings.js';
-import { TaskStarter, startersByTask } from './starter.js';
+import { TaskStarter, startersByTask, type NewTask } from './starter.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,
@@ -124,6 +125,11 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     return Object.assign(this.handle(prepared.id), { isNew });
   }
 
+  /** Like `start`, for a caller in another process. Returns whether it created the task. */
+  startWithTrace(input: Input, options: StartOptions, traceOf: TraceSource): Promise<boolean> {
+    return this.#starter.start(this.#starter.prepare(input, options, undefined, traceOf));
+  }
+
   in(tx: TransactionScope): TaskScope<Input, Result, Value> {
     return {
       start: async (input, options = {}) => {
@@ -143,9 +149,9 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   startEncoded(
     tx: TransactionScope,
     input: Uint8Array,
-    { id, key }: { readonly id: string; readonly key?: string | undefined },
+    { id, key, trace }: Pick<NewTask, 'id' | 'key' | 'trace'>,
   ): void {
-    this.#starter.writeInScope(tx, { id, key, dueMs: undefined, input, inputHash: '' });
+    this.#starter.writeInScope(tx, { id, key, dueMs: undefined, input, inputHash: '', trace });
   }
 
   handle(id: string): Handle<Result, Value> {

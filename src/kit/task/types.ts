@@ -141,6 +141,9 @@ export interface TaskStatus {
   /** The attempts that were started, including a running one. */
   readonly attempts: number;
   readonly createdMs: number;
+  /** With `tracestate`, the W3C trace context with which it was started, if any. */
+  readonly traceparent?: string;
+  readonly tracestate?: string | undefined;
   /** When a delayed or stuck task runs next. */
   readonly dueMs?: number | undefined;
   /** The step in which a delayed task is suspended. */

@@ -25,6 +25,37 @@ const keyed = (key: string, node = 0): Options => ({
 });
 const read = async (target: string) => (await http.get(target)).json as unknown as Record<string, never>;
 
+test('a trace context is stored only on request, and is no part of a fingerprint', async () => {
+  const traced = (digit: string) => ({ traceparent: `00-${digit.repeat(32)}-${'2'.repeat(16)}-01`, tracestate: 'a=b' });
+  const start = (id: string, query: string, headers: object) =>
+    http.post(`/kit/tasks?prefix=traced/${query}`, { id, input: 1 }, { headers: { ...headers } });
+  for (const digit of ['1', '3'])
+    expect((await start('a', '&trace', { ...traced(digit), 'idempotency-key': 'traced' })).json).toMatchObject({
+      isNew: true,
+    });
+  expect((await start('a', '&trace', traced('4'))).json).toMatchObject({ isNew: false });
+  expect(await read('/kit/tasks/a?prefix=traced/')).toMatchObject(traced('1'));
+  await start('unasked', '', traced('1'));
+  await start('invalid', '&trace', traced('0'));
+  for (const id of ['unasked', 'invalid'])
+    expect(Object.keys(await read(`/kit/tasks/${id}?prefix=traced/`))).toEqual([
+      'id',
+      'state',
+      'attempts',
+      'createdMs',
+    ]);
+
+  await log(kv, 'traced/log/', { A: z.int() }).publish({ type: 'A', data: 0 });
+  for (const more of [{}, { stream: 's', expected: 0 }])
+    await http.post(
+      '/kit/events?prefix=traced/log/&trace=true',
+      { type: 'A', data: 1, ...more },
+      { headers: traced('1') },
+    );
+  expect(await read('/kit/events?prefix=traced/log/&limit=2')).toMatchObject({ events: [traced('1'), traced('1')] });
+  await kv.delete({ prefix: 'traced/' });
+});
+
 test('a task is started, signalled and awaited, and repeats of each request change nothing', async () => {
   // The gateway dates messages by the nodes' clock, but a test cluster's clients count from 0 unless told otherwise.
   const client = http.cluster.client();

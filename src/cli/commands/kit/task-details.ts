@@ -22,6 +22,7 @@ export function formatTaskDetails(task: TaskDetails): string[] {
     ['attempts', task.attempts],
     ['ordering key', task.key],
     ['code', task.code],
+    ['trace id', task.traceparent?.split('-')[1]],
     ['created', time(task.createdMs)],
     ['due', time(task.dueMs)],
     ['waits for', formatWait(task.waitingFor)],

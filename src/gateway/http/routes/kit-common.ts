@@ -72,6 +72,11 @@ const blockerSchema = openApiComponent(
   }),
 );
 
+export const traceFields = {
+  traceparent: z.string().optional().describe('The W3C trace context with which it was created.'),
+  tracestate: z.string().optional(),
+};
+
 export const taskSchema = openApiComponent(
   'Task',
   z.object({
@@ -79,6 +84,7 @@ export const taskSchema = openApiComponent(
     state: stateSchema,
     attempts: countSchema,
     createdMs: countSchema,
+    ...traceFields,
     key: z.string().optional().describe('The ordering key.'),
     dueMs: countSchema.optional(),
     waitingFor: waitSchema.optional(),

@@ -6,7 +6,7 @@ import { lazyImport } from '../../lazy-import.js';
 import { allowFloatNotation, plainJsonSchema } from '../json-body.js';
 import type { KitResponse } from '../kit-idempotency.js';
 import type * as KitWork from '../kit-work.js';
-import { integerSchema, keySchema, waitMsMax } from '../parameters.js';
+import { flagSchema, integerSchema, keySchema, waitMsMax } from '../parameters.js';
 import { jsonReply, type Reply } from '../reply.js';
 import { defineRoute, type RouteContext, type Route } from '../route.js';
 import { openApiComponent, countSchema } from '../schemas.js';
@@ -17,6 +17,10 @@ const importKit = lazyImport(() => import('../kit-work.js'));
 
 const bodyBytesMax = 1_048_576;
 const taskParameters = { id: keySchema.describe('The id of the task.'), prefix: prefixSchema };
+const tracedParameters = {
+  prefix: prefixSchema,
+  trace: flagSchema('Stores the headers traceparent and tracestate, so that handlers continue the trace.'),
+};
 const notFoundResponse = { description: 'No such task.' };
 const versionSchema = allowFloatNotation(integerSchema(1, 127))
   .optional()
@@ -70,8 +74,8 @@ export const kitWorkRoutes: readonly Route[] = [
     summary: 'Publish an event to a log, or append it to a stream',
     description:
       "The node cannot validate data. An event that its type's schema rejects blocks the followers of that type until it is skipped, so start a task that publishes if the caller is not trusted.",
-    parameters: { prefix: prefixSchema },
-    headers: ['Idempotency-Key'],
+    parameters: tracedParameters,
+    headers: ['Idempotency-Key', 'traceparent', 'tracestate'],
     body: { bytesMax: bodyBytesMax, schema: eventRequestSchema },
     responses: {
       200: {
@@ -93,8 +97,8 @@ export const kitWorkRoutes: readonly Route[] = [
     operationId: 'startTask',
     summary: 'Start a task',
     description: "A task whose input the workers' schema rejects becomes a dead letter.",
-    parameters: { prefix: prefixSchema },
-    headers: ['Idempotency-Key'],
+    parameters: tracedParameters,
+    headers: ['Idempotency-Key', 'traceparent', 'tracestate'],
     body: { bytesMax: bodyBytesMax, schema: startRequestSchema },
     responses: {
       200: {

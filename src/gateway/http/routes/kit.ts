@@ -21,6 +21,7 @@ import {
   listedStateSchema,
   taskSchema,
   taskValueSchema,
+  traceFields,
   waitSchema,
   withKitClient,
 } from './kit-common.js';
@@ -195,6 +196,7 @@ const storedEventSchema = openApiComponent(
     position: z.string().optional().describe('Absent if the event was read from its stream.'),
     stream: z.string().optional(),
     version: countSchema.optional().describe('Its version in the stream.'),
+    ...traceFields,
     erased: z.boolean().optional(),
     data: taskValueSchema.describe('Cut at 4,096 characters.'),
   }),
