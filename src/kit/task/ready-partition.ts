@@ -8,7 +8,7 @@ import { firstStampOfRevision, prefixRangeEnd } from './layout.js';
 import type { TaskQueueEntry } from './records.js';
 
 const pageSize = 64;
-/** A poll usually finds only tasks that another worker is about to claim. */
+/** What a poll finds is soon out of date, so its pages start small. */
 const pollPageSize = 4;
 
 /** A task, and the key from which a claim takes it. */
@@ -55,8 +55,7 @@ export class ReadyPartition {
   #unreadSinceMs: number | undefined;
   #firstDeclinedKey: string | undefined;
   #readLimit = pageSize;
-  #lastReadRevision = 0;
-  /** The tasks up to this revision were there before the last poll, so their own workers are not keeping up. */
+  /** While it is polled: the tasks up to this revision have waited long enough for their own workers. */
   #overdueRevision = 0;
 
   constructor(prefix: string) {
@@ -64,16 +63,19 @@ export class ReadyPartition {
   }
 
   get needsRead(): boolean {
-    return this.#unreadSinceMs !== undefined && this.tasks.length === 0;
+    return this.tasks.length === 0 && this.isLow;
   }
 
   /** Whether it is worth reading along with another partition. */
   get isLow(): boolean {
-    return this.#unreadSinceMs !== undefined && this.tasks.length < (this.isWatched ? pageSize : 1);
+    if (this.#unreadSinceMs === undefined) return false;
+    if (this.isWatched) return this.tasks.length < pageSize;
+    return this.tasks.length === 0 && this.#nextReadKey < this.#keyAfter(this.#overdueRevision);
   }
 
   get nextRead(): PartitionRead {
-    return { start: this.#nextReadKey, end: prefixRangeEnd(this.#prefix), limit: this.#readLimit };
+    const end = this.isWatched ? prefixRangeEnd(this.#prefix) : this.#keyAfter(this.#overdueRevision);
+    return { start: this.#nextReadKey, end, limit: this.#readLimit };
   }
 
   /** Adds the result of `nextRead`, which shows the store at `revision`. */
@@ -82,16 +84,15 @@ export class ReadyPartition {
     revision: number,
     parse: (entry: Entry, seenAtMs: number) => ParsedReadyTask,
   ): void {
-    for (const entry of entries) {
-      const polledAtMs = entry.modRevision <= this.#overdueRevision ? -Infinity : Infinity;
-      this.#add(entry.keyText, parse(entry, this.isWatched ? (this.#unreadSinceMs ?? 0) : polledAtMs));
-    }
+    const seenAtMs = this.isWatched ? (this.#unreadSinceMs ?? 0) : -Infinity;
+    for (const entry of entries) this.#add(entry.keyText, parse(entry, seenAtMs));
     // A key that is not a task may sort after the keys of future tasks, so the position never passes those.
-    const [afterLast, future] = [`${entries.at(-1)?.keyText}\0`, this.#prefix + firstStampOfRevision(revision + 1)];
-    const hasMore = entries.length === this.#readLimit && afterLast < future;
-    this.#nextReadKey = hasMore ? afterLast : future;
+    const end = this.#keyAfter(this.isWatched ? revision : this.#overdueRevision);
+    const afterLast = `${entries.at(-1)?.keyText}\0`;
+    const hasMore = entries.length === this.#readLimit && afterLast < end;
+    this.#nextReadKey = hasMore ? afterLast : end;
     if (!hasMore) this.#unreadSinceMs = undefined;
-    [this.#readLimit, this.#lastReadRevision] = [pageSize, revision];
+    this.#readLimit = this.isWatched ? pageSize : Math.min(2 * this.#readLimit, pageSize);
   }
 
   onPut(key: string, revision: number, task: ParsedReadyTask, nowMs: number): void {
@@ -103,6 +104,23 @@ export class ReadyPartition {
       this.#add(key, task);
       this.#nextReadKey = `${key}\0`;
     }
+  }
+
+  /**
+   * The first tasks that `isWanted` accepts. Only the first task of each ordering key is considered: no other may
+   * overtake it, and the compares of a transaction do not see its own writes.
+   */
+  peek(countMax: number, isWanted: (task: ReadyTask) => boolean): ReadyTask[] {
+    const wanted: ReadyTask[] = [];
+    const orderingKeys = new Set<string>();
+    for (const task of this.tasks) {
+      if (needsOrderingKey(task.queueEntry)) {
+        if (orderingKeys.has(task.queueEntry.key)) continue;
+        orderingKeys.add(task.queueEntry.key);
+      }
+      if (isWanted(task) && wanted.push(task) >= countMax) break;
+    }
+    return wanted;
   }
 
   /** Forgets a task that has left. Returns whether the copy had it. */
@@ -128,15 +146,21 @@ export class ReadyPartition {
     this.#firstDeclinedKey = undefined;
   }
 
-  beginPoll(nowMs: number): void {
+  beginPoll(nowMs: number, overdueRevision: number): void {
     this.rewind(nowMs);
-    [this.#readLimit, this.#overdueRevision] = [pollPageSize, this.#lastReadRevision];
+    [this.#readLimit, this.#overdueRevision] = [pollPageSize, overdueRevision];
   }
 
   /** Leaves a partition that is not watched to the other workers. */
   ignoreUntilNextPoll(): void {
     this.rewind(0);
     this.#unreadSinceMs = undefined;
+  }
+
+  /** The position after the tasks up to `revision`, unless the read position is beyond it. */
+  #keyAfter(revision: number): string {
+    const key = this.#prefix + firstStampOfRevision(revision + 1);
+    return key > this.#nextReadKey ? key : this.#nextReadKey;
   }
 
   #add(key: string, task: ParsedReadyTask): void {

@@ -13,9 +13,14 @@ import {
   type ParsedReadyTask,
   type ReadyTask,
 } from './ready-partition.js';
-import { pollIntervalMs, ReadyWatch, type ReadyWatchHost } from './ready-watch.js';
+import { ReadyWatch, type ReadyWatchHost } from './ready-watch.js';
 import { parseQueueEntry } from './records.js';
 
+/** A poll costs the node a scan of each partition. The jitter keeps workers from finding a task at the same time. */
+const pollIntervalMsMin = 1_000;
+const pollJitterMs = 500;
+/** A poll leaves younger tasks to their own workers. */
+const overdueAfterMs = 400;
 /** With this many buffered tasks behind its first, an ordering key is busy. */
 const busyOrderingKeyBacklogMin = 8;
 /** Further successors run when they reach the head of their partition. */
@@ -42,6 +47,8 @@ export class ReadyQueue {
    */
   readonly #successors = new Map<string, ReadyTask>();
   #isSuccessorNext = true;
+  /** The last revision that was seen at least `overdueAfterMs` before the next poll. */
+  #overdueRevision = 0;
   /** During a read: the updates that must be applied after its result. */
   #postponedUpdates: (() => void)[] | undefined;
 
@@ -80,9 +87,9 @@ export class ReadyQueue {
   /** Reads the next page of each partition that is short of tasks, in one request. */
   async read(): Promise<void> {
     if (this.#nowMs >= this.nextPollAtMs) {
-      for (const partition of this.#partitions) if (!partition.isWatched) partition.beginPoll(this.#nowMs);
-      // The jitter keeps the workers from finding the same task at the same time.
-      this.nextPollAtMs = this.#nowMs + pollIntervalMs * (0.75 + this.#host.queue.kv.clock.random() / 2);
+      for (const partition of this.#partitions)
+        if (!partition.isWatched) partition.beginPoll(this.#nowMs, this.#overdueRevision);
+      this.nextPollAtMs = this.#drawPollTimeMs();
     }
     const updates: (() => void)[] = (this.#postponedUpdates = []);
     try {
@@ -96,27 +103,20 @@ export class ReadyQueue {
   }
 
   /**
-   * The next tasks that `isWanted` accepts and that can be claimed at once. The compares of a transaction do not see its
-   * own writes, so only the first task of each ordering key is considered. The same holds for each id: a task that
-   * another worker has claimed and given back can be buffered twice.
+   * The next tasks that `isWanted` accepts and that can be claimed at once. A task that another worker has claimed and
+   * given back can be buffered twice, and is returned once.
    */
   peek(countMax: number, isWanted: (task: ReadyTask) => boolean): ReadyTask[] {
-    const heads = this.#partitions.filter(({ tasks }) => tasks.length > 0).map(({ tasks }) => ({ tasks, position: 0 }));
+    const isHeadWanted = (task: ReadyTask): boolean => !this.#successors.has(task.key) && isWanted(task);
+    const heads = this.#partitions
+      .filter(({ tasks }) => tasks.length > 0)
+      .map((partition) => ({ tasks: partition.peek(countMax, isHeadWanted), position: 0 }));
     const successors = [...this.#successors.values()].filter(isWanted);
-    const orderingKeys = new Set<string>();
-    const takeFromHeads = (): ReadyTask | undefined => {
-      for (let task = takeOldest(heads); task !== undefined; task = takeOldest(heads)) {
-        if (needsOrderingKey(task.queueEntry)) {
-          if (orderingKeys.has(task.queueEntry.key)) continue;
-          orderingKeys.add(task.queueEntry.key);
-        }
-        if (!this.#successors.has(task.key) && isWanted(task)) return task;
-      }
-      return undefined;
-    };
     const tasksById = new Map<string, ReadyTask>();
     for (let isSuccessorNext = this.#isSuccessorNext; tasksById.size < countMax; isSuccessorNext = !isSuccessorNext) {
-      const task = isSuccessorNext ? (successors.shift() ?? takeFromHeads()) : (takeFromHeads() ?? successors.shift());
+      const task = isSuccessorNext
+        ? (successors.shift() ?? takeOldest(heads))
+        : (takeOldest(heads) ?? successors.shift());
       if (task === undefined) break;
       if (!tasksById.has(task.queueEntry.id)) tasksById.set(task.queueEntry.id, task);
     }
@@ -159,6 +159,10 @@ export class ReadyQueue {
     return this.#host.queue.kv.clock.nowMs();
   }
 
+  #drawPollTimeMs(): number {
+    return this.#nowMs + pollIntervalMsMin + pollJitterMs * this.#host.queue.kv.clock.random();
+  }
+
   #update(apply: () => void): void {
     if (this.#postponedUpdates === undefined) apply();
     else this.#postponedUpdates.push(apply);
@@ -167,17 +171,20 @@ export class ReadyQueue {
 
   #onWatchStart(indexes: readonly number[]): void {
     this.isWatching = true;
-    this.nextPollAtMs = indexes.length < this.#partitions.length ? this.#nowMs : Infinity;
+    this.nextPollAtMs =
+      indexes.length < this.#partitions.length ? Math.min(this.nextPollAtMs, this.#drawPollTimeMs()) : Infinity;
     for (const [index, partition] of this.#partitions.entries()) {
       partition.isWatched = indexes.includes(index);
-      partition.rewind(this.#nowMs);
+      if (partition.isWatched) partition.rewind(this.#nowMs);
+      else partition.ignoreUntilNextPoll();
     }
   }
 
   #onEvent({ keyText, entry, revision }: WatchEvent): void {
-    if (entry === undefined) return this.remove(keyText);
-    const [partition, nowMs] = [this.#partitionOf(keyText), this.#nowMs];
-    partition?.onPut(keyText, revision, this.#parse(entry, nowMs), nowMs);
+    const nowMs = this.#nowMs;
+    if (nowMs <= this.nextPollAtMs - overdueAfterMs) this.#overdueRevision = revision;
+    if (entry === undefined) this.remove(keyText);
+    else this.#partitionOf(keyText)?.onPut(keyText, revision, this.#parse(entry, nowMs), nowMs);
   }
 
   #partitionOf(key: string): ReadyPartition | undefined {
@@ -206,6 +213,7 @@ export class ReadyQueue {
 
   async #readPages(partitions: readonly ReadyPartition[]): Promise<void> {
     const { kv, layout } = this.#host.queue;
+    if (partitions.length === 0) return;
     try {
       const { results, revision } = await kv.txn({ success: partitions.map(({ nextRead }) => ({ range: nextRead })) });
       partitions.forEach((partition, at) => partition.addPage(results[at]?.entries ?? [], revision, this.#parse));

@@ -9,9 +9,10 @@ import { watchKeys } from './notifications.js';
 import type { QueueWorkers } from './queue-workers.js';
 import type { QueueContext } from './settings.js';
 
-export const pollIntervalMs = 500;
 const rateWindowMs = 1_000;
 const busyTasksPerSecondMin = 100;
+/** From this rate on, the polls of all workers add less than one request to a task. */
+const busyTasksPerSecondPerWorker = 2;
 /** A task joins its partition and leaves it. */
 const eventsPerTask = 2;
 
@@ -48,11 +49,11 @@ export class ReadyWatch {
     const { queue, workers } = this.#host;
     const elapsedMs = queue.kv.clock.nowMs() - this.#windowStartMs;
     const isPartial = this.#indexes.length < queuePartitionCount;
-    if (elapsedMs < rateWindowMs && !(needsAllPartitions && isPartial)) return;
     const taskCount = ((this.#eventCount / eventsPerTask) * queuePartitionCount) / Math.max(1, this.#indexes.length);
-    // From this rate on, the polls of all workers add at most one request to a task.
-    const busyRate = Math.max(busyTasksPerSecondMin, (workers.rank.count * 1_000) / pollIntervalMs);
-    const isBusy = !needsAllPartitions && (taskCount * 1_000) / elapsedMs >= (isPartial ? busyRate / 2 : busyRate);
+    const busyRate = Math.max(busyTasksPerSecondMin, workers.rank.count * busyTasksPerSecondPerWorker);
+    const isDecidedEarly = isPartial ? needsAllPartitions : taskCount >= (2 * busyRate * rateWindowMs) / 1_000;
+    if (elapsedMs < rateWindowMs && !isDecidedEarly) return;
+    const isBusy = !needsAllPartitions && (taskCount * 1_000) / elapsedMs >= (isPartial ? busyRate / 4 : busyRate);
     [this.#windowStartMs, this.#eventCount] = [queue.kv.clock.nowMs(), 0];
     const indexes = isBusy ? ownPartitionIndexes(workers.rank) : allPartitionIndexes;
     if (indexes.join() !== this.#indexes.join()) this.#restart(indexes);

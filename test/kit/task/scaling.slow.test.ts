@@ -103,8 +103,26 @@ test('in a busy queue, a worker watches only its own partitions, and still serve
     await startMany(f, 18, `${f.c.now}`).then(() => f.c.advance(100));
   }
   await f.c.advance(3_000);
-  expect([waitsMs.length, rangeCounts.join('')]).toEqual([720, '11114444111']);
-  expect(Math.max(...waitsMs)).toBeLessThan(1_500);
+  expect([waitsMs.length, rangeCounts.join(''), f.errors]).toEqual([720, '11114444111', []]);
+  expect(Math.max(...waitsMs)).toBeLessThan(2_000);
+});
+
+test('ordering keys keep their order while the workers of a busy queue poll and take over', async () => {
+  await using f = await setUp();
+  const rounds = upTo(10);
+  await startWorkers(f, 3, (input, { tx }) => tx.append(`order/${input.slice(1)}`, input.charAt(0)), 8);
+  for (const round of rounds) {
+    if (round === 6) f.c.pause('w1');
+    await f.kv.transact((tx) =>
+      Promise.all(upTo(40).map((key) => f.jobs.in(tx).start(`${round}${key}`, { key: `${key}` }))),
+    );
+    await f.c.advance(200);
+  }
+  await f.c.advance(1_000);
+  f.c.resume('w1');
+  await f.c.waitFor(async () => (await f.jobs.counts()).ended === 400);
+  const orders = (await f.kv.range({ prefix: 'order/' }).all()).map((entry) => entry.text());
+  expect([new Set(orders), f.errors]).toEqual([new Set([rounds.join('')]), []]);
 });
 
 test('replacing a worker costs the same requests beside 3 and 30 busy ones', async () => {
