@@ -1192,6 +1192,32 @@ tests:
     alert_rule_test:
       - { alertname: KvorumKitBacklog, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumKitBusyKey fires
+    interval: 1m
+    input_series:
+      - series: kvorum_kit_busy_key_age_seconds{job="kit", instance="n1", kind="queue", prefix="jobs/"}
+        values: 900+60x30
+      - series: kvorum_kit_paused{job="kit", instance="n1", kind="queue", prefix="jobs/"}
+        values: 0+0x30
+    alert_rule_test:
+      - { alertname: KvorumKitBusyKey, eval_time: 3m, exp_alerts: [] }
+      - alertname: KvorumKitBusyKey
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kit, prefix: jobs/ }
+            exp_annotations:
+              summary: A task in jobs/ has waited for a busy ordering key for more than 15 minutes.
+              runbook: docs/operations/runbook.md#kvorumkitbusykey
+  - name: KvorumKitBusyKey stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_kit_busy_key_age_seconds{job="kit", instance="n1", kind="queue", prefix="jobs/"}
+        values: 900+60x30
+      - series: kvorum_kit_paused{job="kit", instance="n1", kind="queue", prefix="jobs/"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumKitBusyKey, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumKitScheduleOverdue fires
     interval: 1m
     input_series:

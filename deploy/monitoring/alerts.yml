@@ -435,6 +435,17 @@ groups:
           summary: Work in {{ $labels.prefix }} has been ready for more than 15 minutes.
           runbook: docs/operations/runbook.md#kvorumkitbacklog
 
+      - alert: KvorumKitBusyKey
+        expr: >-
+          max by (job, namespace, prefix) (kvorum_kit_busy_key_age_seconds) > 900
+          unless max by (job, namespace, prefix) (kvorum_kit_paused) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A task in {{ $labels.prefix }} has waited for a busy ordering key for more than 15 minutes.
+          runbook: docs/operations/runbook.md#kvorumkitbusykey
+
       - alert: KvorumKitScheduleOverdue
         expr: max by (job, namespace, prefix) (kvorum_kit_overdue_schedules) > 0
         for: 5m

@@ -110,7 +110,8 @@ test('in a busy queue, a worker watches only its own partitions, and still serve
 test('ordering keys keep their order while the workers of a busy queue poll and take over', async () => {
   await using f = await setUp();
   const rounds = upTo(10);
-  await startWorkers(f, 3, (input, { tx }) => tx.append(`order/${input.slice(1)}`, input.charAt(0)), 8);
+  const orders = upTo(40).map(() => '');
+  await startWorkers(f, 3, (input) => void (orders[Number(input.slice(1))] += input.charAt(0)), 8);
   for (const round of rounds) {
     if (round === 6) f.c.pause('w1');
     await f.kv.transact((tx) =>
@@ -120,8 +121,7 @@ test('ordering keys keep their order while the workers of a busy queue poll and 
   }
   await f.c.advance(1_000);
   f.c.resume('w1');
-  await f.c.waitFor(async () => (await f.jobs.counts()).ended === 400);
-  const orders = (await f.kv.range({ prefix: 'order/' }).all()).map((entry) => entry.text());
+  await f.c.waitFor(() => orders.join('').length >= 400);
   expect([new Set(orders), f.errors]).toEqual([new Set([rounds.join('')]), []]);
 });
 
