@@ -27,6 +27,7 @@ import type { LinkRequester } from '../server/api/delegated-caller.js';
 import type { InProcessLink } from '../server/api/in-process-links.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { Principal } from './backend.js';
+import { CompletionQueue } from './completion-queue.js';
 import { withoutAddress, type GatewayContext } from './context.js';
 import { RequesterQueue } from './requester-queue.js';
 
@@ -100,6 +101,7 @@ export class GatewayEngine extends ClientEngine {
   readonly firstDialCompleted: Promise<void>;
   private onDialed: () => void = () => undefined;
   private readonly gatewayContext: GatewayContext;
+  private readonly completions: CompletionQueue;
   private readonly network: InProcessNetwork;
 
   constructor(gatewayContext: GatewayContext, principal: Principal) {
@@ -108,6 +110,7 @@ export class GatewayEngine extends ClientEngine {
     super({ ...gatewayContext.env, network }, { endpoints: ['local'], dialsMembers: false, limits });
     this.gatewayContext = gatewayContext;
     this.network = network;
+    this.completions = new CompletionQueue(gatewayContext.env.timers);
     this.firstDialCompleted = new Promise((resolve) => (this.onDialed = resolve));
   }
 
@@ -139,6 +142,7 @@ export class GatewayEngine extends ClientEngine {
 
   /** Fails all pending requests without closing the session, which needs a running node. */
   shutDown(reason: string): void {
+    this.completions.close();
     this.network.disconnect(reason);
     this.close(() => undefined);
     this.onDialed();
@@ -194,12 +198,12 @@ export class GatewayEngine extends ClientEngine {
 
   protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
     const { waitTracker } = this.gatewayContext;
-    if (waitTracker === undefined) return done;
-    waitTracker.beginWait();
-    return (result) => {
-      waitTracker.endWait();
-      done(result);
-    };
+    waitTracker?.beginWait();
+    return (result) =>
+      this.completions.add(() => {
+        waitTracker?.endWait();
+        done(result);
+      });
   }
 
   override beginCallerWait(): void {

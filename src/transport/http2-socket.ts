@@ -10,6 +10,7 @@ import { acceptPriority } from './accept-priority.js';
 import { toOrigin } from './admission.js';
 import type { BufferHolder, SharedSendBuffer } from './buffer-budget.js';
 import type { RequestBudget } from './request-budget.js';
+import { SharedInterval } from './shared-interval.js';
 
 export interface Http2SocketOptions {
   /** Paused, with the preface still unread. */
@@ -59,7 +60,7 @@ export class Http2Socket implements BufferHolder {
   private wakeTimer: NodeJS.Timeout | undefined;
   private wakeAtMs = Infinity;
   private lingerTimer: NodeJS.Timeout | undefined;
-  private livenessTimer: NodeJS.Timeout | undefined;
+  private stopLivenessChecks: (() => void) | undefined;
   /** Checks are counted instead of time, because input is still unread when timers fire after a pause of the process. */
   private silentCheckCount = 0;
 
@@ -92,7 +93,7 @@ export class Http2Socket implements BufferHolder {
   /** Starts reading. The connection's clock must be `performance.now`, and its `onWork` must call `wake`. */
   start(connection: Http2Connection): void {
     this.connection = connection;
-    this.livenessTimer = setInterval(() => this.checkLiveness(connection), livenessCheckMs).unref();
+    this.stopLivenessChecks = this.scheduler.livenessChecks.add(() => this.checkLiveness(connection));
     this.socket.on('data', (chunk: Buffer) => {
       this.silentCheckCount = 0;
       connection.receive(chunk);
@@ -123,7 +124,7 @@ export class Http2Socket implements BufferHolder {
   drop(): void {
     clearTimeout(this.wakeTimer);
     clearTimeout(this.lingerTimer);
-    clearInterval(this.livenessTimer);
+    this.stopLivenessChecks?.();
     this.socket.destroy();
     this.connection?.close();
   }
@@ -193,6 +194,7 @@ export class Http2Socket implements BufferHolder {
 
 /** Serves the input and then the output of all HTTP/2 sockets round-robin, each for at most a time slice per tick. */
 export class Http2Scheduler {
+  readonly livenessChecks = new SharedInterval(livenessCheckMs);
   private readonly inputQueue = new Set<Http2Socket>();
   private readonly outputQueue = new Set<Http2Socket>();
   private isScheduled = false;

@@ -150,7 +150,10 @@ describe('the metrics for alerts', () => {
         { peer: 'n3', matchIndex: 40, lastContactMs: time.nowMs - 250 },
       ],
     };
-    const stats = metricsOf({ raft, stateMachine: { appliedIndex: 97, tableSize: () => 5 } }, time);
+    const stats = metricsOf(
+      { raft, stateMachine: { appliedIndex: 97, tableSize: () => 5, tokenUsage: () => undefined } },
+      time,
+    );
     for (let second = 1; second <= 10; second++) {
       raft.lastIndex = second * 10;
       raft.commitIndex = second * 10;
@@ -239,7 +242,7 @@ describe('the Prometheus output', () => {
     const raft = { lastIndex: 1, progress: () => [{ peer: 'n2', matchIndex: 1, lastContactMs: 0 }] };
     const text = await metricsOf({
       raft,
-      stateMachine: { tableSize: () => 1 },
+      stateMachine: { tableSize: () => 1, tokenUsage: () => undefined },
       walSyncDurations: new DurationHistogram(),
     }).scrape();
     // prom-client names these three, and dashboards for Node rely on the names.

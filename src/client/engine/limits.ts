@@ -60,7 +60,7 @@ export interface ClientLimits {
   /** Bytes of keys and values in those requests. More are rejected with OVERLOADED. Default 268,435,456. */
   readonly requestBytesMax: number;
   /**
-   * From the start of a dial to the node's hello. Default 3,000, growing to 10,000 for a node that accepts connections
+   * From the start of a dial to the node's hello. Default 3,000. It grows to 10,000 for a node that accepts connections
    * but responds slowly. A value that you set does not grow.
    */
   readonly dialTimeoutMs: number;
@@ -76,7 +76,7 @@ export interface ClientLimits {
   /** Shortest back-off before a node is dialed again; it grows with each failure. Default 20. */
   readonly reconnectMsMin: number;
   /**
-   * Longest such back-off, full jitter between the two. At least `reconnectMsMin`. Default 1,000, growing to 15,000
+   * Longest such back-off, full jitter between the two. At least `reconnectMsMin`. Default 1,000. It grows to 15,000
    * while the leader and another node are connected. A value that you set does not grow.
    */
   readonly reconnectMsMax: number;
