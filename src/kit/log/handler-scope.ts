@@ -2,7 +2,15 @@
 // one transaction, so a handler that has returned, thrown or timed out must not be able to add to it.
 
 import type { Entry, RangeStep, TransactionScope } from '../../client/index.js';
-import { neverSettles, formatKey, invalidArgumentError, checkKey, type BytesLike } from '../../client/internal.js';
+import {
+  neverSettles,
+  formatKey,
+  invalidArgumentError,
+  checkKey,
+  scopeControl,
+  type BytesLike,
+  type ScopeControl,
+} from '../../client/internal.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 
 export const unawaitedCallError = (): Error =>
@@ -40,6 +48,17 @@ export class HandlerScope extends ForwardingScope {
   describeReads(): string {
     const named = new Set(this.#keysRead.map((key) => formatKey(checkKey(key))));
     return [...named, ...(this.#hasUnlistedReads ? ['further keys or ranges'] : [])].join(', ');
+  }
+
+  override get [scopeControl](): ScopeControl {
+    const control = super[scopeControl];
+    return {
+      ...control,
+      readTogether: (keys, prefixes) => {
+        this.#hasUnlistedReads = true;
+        return this.#trackRead(() => control.readTogether(keys, prefixes));
+      },
+    };
   }
 
   override async get(key: BytesLike): Promise<Entry | undefined> {

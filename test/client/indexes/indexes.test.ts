@@ -3,9 +3,11 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ClientEngine } from '../../../src/client/engine/engine.js';
 import { ConflictError, type Kvorum } from '../../../src/client/index.js';
+import { log } from '../../../src/kit/index.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { errorOf } from '../../errors.js';
 import { iterations } from '../../iterations.js';
+import { setQuota } from '../../server/set-quota.js';
 import { watchUnhandled } from '../../sim/test-cluster-fixture.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
@@ -37,6 +39,12 @@ async function importUsers(count: number): Promise<void> {
     value: JSON.stringify({ email: padded(age), team: 'a', age }),
   }));
   while (rows.length > 0) await kv.batch(rows.splice(0, 2_000));
+}
+
+async function lowerQuota(quotaBytes: number): Promise<void> {
+  setQuota(cluster, quotaBytes);
+  await cluster.advance(1_000);
+  expect(await errorOf(kv.put('probe', ''))).toMatchObject({ code: 'NO_SPACE' });
 }
 
 /** Runs `action` just before the client's `nth` call of `txn` from now on. */
@@ -191,6 +199,44 @@ test('a repair keeps a stale entry that a writer has made valid again', async ()
   beforeTxn(1, () => users.put('1', { email: 'a' }));
   expect(await users.reindex()).toMatchObject({ removed: 0 });
   expect((await users.getBy('email', 'a'))?.id).toBe('1');
+});
+
+test('a repair deletes more stale entries than one transaction can', async () => {
+  await importUsers(250);
+  await users.reindex();
+  await kv.delete({ prefix: 'users/' });
+  expect(await users.reindex()).toMatchObject({ removed: 500 });
+  expect(await indexKeys()).toEqual(['email.state', 'team.state']);
+});
+
+test.for(['built', 'never built'])('a full store can delete a record and drop an index that was %s', async (state) => {
+  if (state === 'never built') await importUsers(1);
+  for (const id of ['1', '2']) await users.put(id, { email: id, team: 'a' });
+  await lowerQuota(1);
+  await users.delete('1');
+  for (const name of ['email', 'team']) await users.dropIndex(name);
+  expect(await indexKeys()).toEqual([]);
+});
+
+test('on a full store, a repair deletes the stale entries to make room for the missing ones', async () => {
+  await importUsers(40);
+  await users.reindex();
+  await kv.delete({ prefix: 'users/' });
+  await plain.put('new', { email: 'new' });
+  await lowerQuota(1_000);
+  expect(await users.reindex()).toMatchObject({ added: 1, removed: 80 });
+});
+
+test('a follower reports a put that its handler did not await', async () => {
+  const events = log(kv, 'events/', { Joined: User });
+  await events.publish({ type: 'Joined', data: { email: 'a' } });
+  const errors: Error[] = [];
+  events
+    .follow('users', { Joined: ({ data }, { tx }) => void users.in(tx).put('1', data) })
+    .on('error', (error) => errors.push(error));
+  await cluster.waitFor(() => errors.length > 0);
+  expect(errors[0]?.message).toContain('the handler returned while');
+  expect(await users.count()).toBe(0);
 });
 
 test('a drop leaves nothing, and fails a build that runs meanwhile', async () => {

@@ -8,8 +8,11 @@ import type { CollectionEntry } from '../entry.js';
 import { encodeParts, partEnd } from './tuple.js';
 import type { IndexDefinition } from './types.js';
 
-/** `unique` is `ready` with a completed check for duplicates. `dropping` ends only with the deletion of the state key. */
-const states = ['building', 'ready', 'unique', 'dropping'] as const;
+/**
+ * `unique` is `ready` with a completed check for duplicates. `drop` ends only with the deletion of the state key.
+ * It must be the shortest name, because a store at its quota refuses a value that grows.
+ */
+const states = ['building', 'ready', 'unique', 'drop'] as const;
 export type IndexState = (typeof states)[number];
 
 const namePattern = /^[\w-]{1,64}$/;

@@ -2,6 +2,7 @@
 // duplicates. Each batch reads the newest revision, so a long run does not depend on the retained history.
 
 import { KvorumError } from '../../../base/errors.js';
+import { kvLimits } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { Entry } from '../../entry.js';
 import type { CallOptions } from '../../options.js';
@@ -12,6 +13,7 @@ import { ClientSnapshot, resolveEntries, toRecord, type Records, type ResolvedEn
 import type { IndexDuplicate, ReindexResult } from './types.js';
 
 const reportedMax = 1_000;
+const nestedTransactionsMax = kvLimits.transactionsMax - 1;
 
 export class Reindexer<Value> {
   readonly #client: Kvorum;
@@ -31,10 +33,12 @@ export class Reindexer<Value> {
   }
 
   async run(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
-    const builtBefore = new Set<DeclaredIndex<Value>>();
-    for (const index of indexes) if (await this.#begin(index)) builtBefore.add(index);
-    await this.#scan(this.#records.prefix, async (stored, snapshot) => {
-      for (const index of indexes) await this.#addMissing(index, stored, snapshot);
+    const builtBefore = await this.#fill(indexes).catch(async (error: unknown) => {
+      if (!KvorumError.is(error, 'NO_SPACE')) throw error;
+      // The stale entries may be what fills the store.
+      for (const index of indexes) await this.#checkEntries(index);
+      this.#duplicates.length = 0;
+      return this.#fill(indexes);
     });
     for (const index of indexes) {
       const hasDuplicates = await this.#checkEntries(index);
@@ -43,6 +47,16 @@ export class Reindexer<Value> {
     }
     const skipped = [...this.#reasonBySkippedId].map(([id, reason]) => ({ id, reason }));
     return { added: this.#added, removed: this.#removed, duplicates: this.#duplicates, skipped };
+  }
+
+  /** Adds all missing entries, and returns the indexes that were already built. */
+  async #fill(indexes: readonly DeclaredIndex<Value>[]): Promise<Set<DeclaredIndex<Value>>> {
+    const builtBefore = new Set<DeclaredIndex<Value>>();
+    for (const index of indexes) if (await this.#begin(index)) builtBefore.add(index);
+    await this.#scan(this.#records.prefix, async (stored, snapshot) => {
+      for (const index of indexes) await this.#addMissing(index, stored, snapshot);
+    });
+    return builtBefore;
   }
 
   /** Creates the state key if it is missing, and returns whether the index is built. */
@@ -55,7 +69,7 @@ export class Reindexer<Value> {
       this.#options,
     );
     this.#notDropped.set(index, [
-      { key, createRevision: state?.createRevision, value: { '!=': index.encodeState('dropping') } },
+      { key, createRevision: state?.createRevision, value: { '!=': index.encodeState('drop') } },
     ]);
     return index.isBuilt(index.decodeState(state));
   }
@@ -105,7 +119,9 @@ export class Reindexer<Value> {
     await this.#scan(index.entryPrefix, async (batch, snapshot) => {
       // The last holder of the previous batch is read again, because its key may have passed to another record since.
       const carried = group?.ids.length === 1 ? [group.first] : [];
-      const { resolved } = await resolveEntries(snapshot, this.#records, index, [...carried, ...batch]);
+      const { resolved, storedState } = await resolveEntries(snapshot, this.#records, index, [...carried, ...batch]);
+      // This throws if the entries belong to another collection.
+      index.decodeState(storedState);
       if (carried.length > 0) group = undefined;
       const stale = new Set(resolved.filter(({ entry, record }) => index.isStale(entry, record)));
       await this.#removeStale(index, [...stale]);
@@ -125,15 +141,16 @@ export class Reindexer<Value> {
 
   /** An entry is deleted only if its record is unchanged, because a writer may have made it valid again. */
   async #removeStale(index: DeclaredIndex<Value>, stale: readonly ResolvedEntry<Value>[]): Promise<void> {
-    if (stale.length === 0) return;
     const steps = stale.map(({ entry, id, record }) => ({
       transaction: {
         compare: [{ key: this.#records.prefix + id, modRevision: record?.modRevision ?? 0 }],
         success: [{ delete: entry.key }],
       },
     }));
-    for (const { transaction } of await this.#commit(index, steps))
-      this.#removed += transaction?.results[0]?.deleted ?? 0;
+    while (steps.length > 0) {
+      for (const { transaction } of await this.#commit(index, steps.splice(0, nestedTransactionsMax)))
+        this.#removed += transaction?.results[0]?.deleted ?? 0;
+    }
   }
 
   async #commit(index: DeclaredIndex<Value>, success: Transaction['success']): Promise<readonly StepResult[]> {

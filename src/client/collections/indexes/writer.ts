@@ -99,7 +99,7 @@ export class IndexWriter<Value> {
     const record = toRecord(this.#records, stored);
     const changes = planned.flatMap(({ index, newKey, target }) => {
       const state = index.decodeState(found.get(index.stateKey)?.[0]);
-      if (state === 'dropping') return [];
+      if (state === 'drop') return [];
       const existing = found.get(target ?? '') ?? [];
       return [{ index, isBuilt: index.isBuilt(state), oldKey: index.storedEntryKeyOf(record), newKey, existing }];
     });
