@@ -111,7 +111,7 @@ export class Claimer {
     const { rank } = this.#host.workers;
     const position = this.#positionFor(task);
     if (position === 0) return -Infinity;
-    const delayMs = claimDelayMs(this.#hasTakenOver ? 1 : position, rank.count, this.#roundTripMs);
+    const delayMs = claimDelayMs(this.#hasTakenOver ? 0 : position, rank.count, this.#roundTripMs);
     return Math.max(task.seenAtMs, this.#lostRaceAtMs) + delayMs;
   }
 

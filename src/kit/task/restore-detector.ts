@@ -1,5 +1,5 @@
 // Notices tasks that an undo or an import has written back. They lie before the workers' read positions, or are claimed
-// although nobody runs them. One worker watches for them, and notifies the others through the key `rescan`.
+// although nobody runs them. One worker watches for them, and notifies the others by writing `rescanKey`.
 
 import type { WatchEvent } from '../../client/index.js';
 import { watchKeys } from './notifications.js';

@@ -11,7 +11,8 @@ import { iterations } from '../../iterations.js';
 import { Gate, never, overriding, setUp, type Fixture } from './fixture.js';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
-const fleetSize = iterations(100, 24);
+/** A test cluster has at most 100 clients. */
+const fleetSize = iterations(99, 24);
 
 async function countRequests(act: () => Promise<unknown>): Promise<number> {
   const { start } = tracingChannel('kvorum.request');
@@ -84,6 +85,15 @@ describe.each<QueueLimits>([{}, { running: 5 }, { starts: 20, perMs: 1_000 }])('
     // At most one worker declines each task.
     expect(f.errors.length).toBeLessThanOrEqual(3);
   });
+});
+
+test('most tasks are picked up without a delay although most workers are full', async () => {
+  await using f = await setUp();
+  const waitsMs: number[] = [];
+  await startWorkers(f, 10, (input) => (input === 'x' ? never() : waitsMs.push(f.c.now - Number(input))));
+  await startMany(f, 8).then(() => f.c.advance(500));
+  for (let at = 0; at < 20; at++) await f.jobs.start(`${f.c.now}`).then(() => f.c.advance(100));
+  expect(waitsMs.filter((ms) => ms < 10).length).toBeGreaterThan(10);
 });
 
 test('in a busy queue, a worker watches only its own partitions, and still serves those of a frozen worker', async () => {
