@@ -5,9 +5,10 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { retryUntilResponse } from '../../src/kit/common/commit.js';
 import { log, type Log } from '../../src/kit/index.js';
-import { LogKeys } from '../../src/kit/log/layout.js';
+import { LogKeys, parseLogSettings } from '../../src/kit/log/layout.js';
 import { writeRetention } from '../../src/kit/log/retention-setting.js';
 import { trim, trimAll } from '../../src/kit/log/retention.js';
+import { trimFinishedStreams } from '../../src/kit/log/trim-streams.js';
 import type { TestCluster } from '../../src/sim/index.js';
 import { backupOf } from './faults.js';
 import { added, collect, dayMs, fresh, Gate, keysBelow, schemas, skipUntil, withNode } from './log-fixture.js';
@@ -200,6 +201,35 @@ describe('a finished stream', () => {
       }
       await skipUntil(cluster, async () => (await eventCount(kv)) === 0);
       expect(await keysBelow(kv, keys.prefix)).toEqual([keys.settingsKey, keys.cursorKey('new')]);
+    }));
+
+  test.for([
+    { change: 'deleted', length: 300 },
+    { change: 'partly deleted', length: 1_300 },
+    { change: 'replaced', length: 300 },
+  ])('fails a read during which it is $change', ({ change, length }) =>
+    withNode(async (kv, cluster) => {
+      await briefly(cluster, (events) => writeFinished(events, 'a', length));
+      await cluster.skip(2 * dayMs);
+      const reader = open(kv).read('a')[Symbol.asyncIterator]();
+      await reader.next();
+      await trim(kv, keys);
+      if (change === 'replaced') await writeFinished(open(kv), 'a', length);
+      await expect(collect({ [Symbol.asyncIterator]: () => reader })).rejects.toThrow('was deleted during the read');
+    }),
+  );
+
+  test('keeps its age if a process resumes a trim that began before the finish', () =>
+    withNode(async (kv, cluster) => {
+      await briefly(cluster, (events) => events.append('a', [added(1)], fresh));
+      const { entry = expect.unreachable(), revision } = await kv.getWithRevision(keys.settingsKey);
+      const settings = { about: parseLogSettings(entry), aboutRevision: entry.modRevision, revision };
+      const nowMs = kv.clock.wallMs();
+      await cluster.skip(2 * dayMs);
+      await briefly(cluster, (events) => events.finish('a', { expected: 1 }));
+      await trimFinishedStreams({ kv, keys, ...settings, nowMs, oldMs: nowMs - dayMs });
+      await trimAll(kv, keys);
+      expect(await streamLength(kv, 'a')).toBe(1);
     }));
 
   test('is deleted with the longest names', () =>

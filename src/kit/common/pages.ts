@@ -18,7 +18,12 @@ export async function* readPages(kv: Pick<Kvorum, 'range'>, range: RangeOptions)
       if (bytes >= pageBytesMax) break;
     }
     if (page.length > 0) yield page;
-    if (page.length < limit && bytes < pageBytesMax) return;
+    if (!isFullPage(page, limit)) return;
     after = page.at(-1)?.key;
   }
+}
+
+/** Whether `readPages` makes another request after this page. */
+export function isFullPage(page: readonly Entry[], limit: number = pageEntriesMax): boolean {
+  return page.length >= limit || page.reduce((bytes, { value }) => bytes + value.length, 0) >= pageBytesMax;
 }

@@ -1,8 +1,10 @@
 // Reads and erases the events of one stream, a versioned sequence of events within an event log.
 
+import { KvorumError } from '../../base/errors.js';
+import type { CallOptions, Entry } from '../../client/index.js';
 import { checkInteger, checkName, checkOptions } from '../common/arguments.js';
 import { retryUntilResponse } from '../common/commit.js';
-import { readPages } from '../common/pages.js';
+import { isFullPage, readPages } from '../common/pages.js';
 import { sendUsingReserve } from '../common/reserve.js';
 import { encodeEvent, parseEvent, streamVersionMax, parseStreamVersion } from './layout.js';
 import type { LogStore } from './store.js';
@@ -24,9 +26,11 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
   const end = keys.streamEventKey(stream, streamVersionMax + 1);
   return {
     async *[Symbol.asyncIterator]() {
+      let continuedAfter: Entry | undefined;
       for await (const page of readPages(kv, { start, end, ...call })) {
-        if (page[0]?.keyText === sealKey) return;
-        if (from > 1 && (await kv.get(sealKey, call)) !== undefined) return;
+        if (continuedAfter !== undefined) await checkNotDeleted(store, stream, continuedAfter, call);
+        else if (page[0]?.keyText === sealKey || (from > 1 && (await kv.get(sealKey, call)) !== undefined)) return;
+        continuedAfter = isFullPage(page) ? page.at(-1) : undefined;
         for (const entry of page) {
           const record = parseEvent(entry);
           const { id, type, timeMs, erased } = record.header;
@@ -35,8 +39,24 @@ export function readStream(store: LogStore, stream: string, options: ReadStreamO
           else yield { id, type, data: formats.decode(record), ...location };
         }
       }
+      if (continuedAfter !== undefined) await checkNotDeleted(store, stream, continuedAfter, call);
     },
   };
+}
+
+/** Each page has its own revision, so a read could otherwise end early, or continue in a new stream of the same name. */
+async function checkNotDeleted(
+  { kv, keys }: LogStore,
+  stream: string,
+  lastRead: Entry,
+  call: CallOptions,
+): Promise<void> {
+  const { results } = await kv.txn({ success: [{ get: keys.streamSealKey(stream) }, { get: lastRead.key }] }, call);
+  const [seal, stored] = results.map(({ entry }) => entry);
+  if (seal === undefined && stored !== undefined && parseEvent(stored).header.id === parseEvent(lastRead).header.id)
+    return;
+  const message = `read: the stream ${JSON.stringify(stream)} was deleted during the read; discard the events that were returned`;
+  throw new KvorumError('CONFLICT', message, { details: { stream } });
 }
 
 export async function eraseStream({ kv, keys }: LogStore, stream: string): Promise<number> {

@@ -45,8 +45,10 @@ export async function trimFinishedStreams(round: TrimRound): Promise<TrimOutcome
   const page = await kv.range({ prefix: keys.finishedPrefix, after, limit: batchStreamsMax }).all();
   if (page.length === 0) return 'empty';
   const finished = page.map(toFinishedStream);
-  // After the leader's clock was corrected, these would hold up all later streams.
+  // After the leader's clock was corrected, these would hold up all later streams. A record that was written
+  // after the round began is rightly newer than `nowMs`, because this process may have been paused since.
   const redated = finished
+    .filter(({ positionMax }) => positionMax <= stampAfterRevision(round.revision))
     .filter(({ timeMs }) => timeMs > nowMs + clockSkewMsMax)
     .map(({ key, stream, version }) => ({ put: key, value: JSON.stringify({ stream, version, timeMs: nowMs }) }));
   if (redated.length > 0) return commitTrim(round, {}, { success: redated });
