@@ -1,13 +1,14 @@
 // The verification of passwords: shared hashes, remembered passwords, the back-off and the queue.
 
-import { createHash } from 'node:crypto';
+import { createHmac } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { User } from '../../src/kv/access/model.js';
 import { PasswordChecks, passwordCheckLimits, cachedWrongGuessesMax } from '../../src/server/access/password-checks.js';
 import { bytes } from '../kv/helpers.js';
 
-const fastHash = (password: Uint8Array): string => createHash('sha256').update(password).digest('hex');
+/** Like scrypt, it uses the password as an HMAC key, and so ignores trailing zero bytes. */
+const fastHash = (password: Uint8Array): string => createHmac('sha256', password).digest('hex');
 
 class World {
   readonly users = new Map<string, User>();
@@ -72,6 +73,11 @@ test('a remembered password ends with the stored hash', () => {
   expect(world.attempt([right, { password: 'new' }])).toEqual(['wrong', 'right']);
   world.users.delete('ada');
   expect(world.attempt([{ password: 'new' }])).toEqual(['wrong']);
+});
+
+test('the right password is not remembered as wrong after a login with an equivalent one', () => {
+  const world = new World();
+  for (const attempt of [{ password: 'secret\0' }, right, right]) expect(world.attempt([attempt])).toEqual(['right']);
 });
 
 test('guesses that queue together stop at the back-off', () => {

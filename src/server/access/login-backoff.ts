@@ -60,10 +60,13 @@ export class LoginBackoff {
     if (this.failuresByKey.size > failureEntriesMax) this.failuresByKey.delete(oldest);
   }
 
-  recordSuccess(address: string, user: string): void {
+  /** A right password may have counted on arrival, because scrypt accepts several forms, such as with trailing zeros. */
+  recordSuccess(address: string, user: string, digest: ByteString): void {
     const key = failureKey(address, user);
     const before = this.failuresByKey.get(key);
-    if (before !== undefined) this.failuresByKey.set(key, { ...before, count: 0 });
+    if (before === undefined) return;
+    const wrongDigests = before.wrongDigests.filter((wrong) => wrong !== digest);
+    this.failuresByKey.set(key, { ...before, count: 0, wrongDigests });
   }
 }
 

@@ -84,7 +84,7 @@ export class PasswordChecks {
     if (this.backoff.isRepeatedFailure(address, user, digest)) return attempt.done(undefined);
     const verified = this.verifiedByUser.get(user);
     const isKnown = verified !== undefined && verified.storedHash === storedHash;
-    if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, storedHash);
+    if (isKnown && isSameHash(verified.digest, digest)) return this.succeed(attempt, storedHash, digest);
     // The missing quick response already shows that this guess is wrong, so it counts even if it is never hashed.
     if (isKnown) this.backoff.recordFailure(address, user, digest);
     if (isKnown && ++verified.wrongGuessCount >= cachedWrongGuessesMax) this.verifiedByUser.delete(user);
@@ -152,7 +152,7 @@ export class PasswordChecks {
     if (isRight) this.cacheVerified(user, { digest, storedHash, wrongGuessCount: 0 });
     for (const attempt of this.takeAttempts(check)) {
       if (hash === undefined) attempt.done(new KvorumError('UNAVAILABLE', 'cannot hash the password; retry'));
-      else if (isRight) this.succeed(attempt, storedHash);
+      else if (isRight) this.succeed(attempt, storedHash, digest);
       else if (this.admitOrFailAttempt(check, attempt)) {
         if (!isKnownWrong) this.backoff.recordFailure(attempt.address, user, digest);
         attempt.done(undefined);
@@ -167,8 +167,8 @@ export class PasswordChecks {
     return attempts;
   }
 
-  private succeed(attempt: PasswordAttempt, stored: ByteString | undefined): void {
-    this.backoff.recordSuccess(attempt.address, attempt.user);
+  private succeed(attempt: PasswordAttempt, stored: ByteString | undefined, digest: ByteString): void {
+    this.backoff.recordSuccess(attempt.address, attempt.user, digest);
     attempt.done(stored);
   }
 
