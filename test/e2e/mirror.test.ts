@@ -5,8 +5,10 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
+import type { Received } from '../gateway/etcd/harness.js';
 import { until } from '../waiting.js';
 import { blocksOf, root } from './doc-examples.js';
+import { GrpcClient } from './grpc-client.js';
 import {
   cleanUpAll,
   runCommand,
@@ -49,6 +51,24 @@ async function expectCompacted(position: number): Promise<void> {
   await readUntil(/"compact_revision":"\d{16}"/, '/v3/watch', { method: 'POST', body });
 }
 
+/** Checks that the target cancels a gRPC watch at a position of the source, and serves one that follows a new read. */
+async function expectGrpcResync(position: number): Promise<void> {
+  const grpc = new GrpcClient(...target.cluster.endpoints);
+  const key = Buffer.from('users/moved');
+  const watchAfter = async (revision: number): Promise<Received<'Watch.Watch'> | undefined> => {
+    const { stream } = grpc.open('Watch.Watch', { create_request: { key, start_revision: revision + 1 } });
+    for await (const response of stream as AsyncIterable<Received<'Watch.Watch'>>)
+      if (response.canceled || response.events.length > 0) return response;
+    return undefined;
+  };
+  const { header } = await grpc.call('KV.Range', { key });
+  const { revision } = await target.client.put(key, '1');
+  const resumed = await watchAfter(position);
+  expect(resumed).toMatchObject({ canceled: true, events: [] });
+  expect(resumed?.compact_revision).toBeGreaterThan(position + 1);
+  expect(await watchAfter(header?.revision ?? 0)).toMatchObject({ events: [{ kv: { mod_revision: revision } }] });
+}
+
 test('the commands of docs/operations/mirror.md mirror a cluster and switch over', async () => {
   const { environment, client } = source;
   const place = (part: string): string => (part === 'new1.example:7401' ? target.cluster.endpoints.join(',') : part);
@@ -74,6 +94,7 @@ test('the commands of docs/operations/mirror.md mirror a cluster and switch over
   expect([code, stderr]).toEqual([0, expect.stringContaining('is now an independent cluster') as string]);
   expect(await stateOf(target.client, 'users/')).toEqual(await stateOf(client, 'users/'));
   await expectCompacted(revision);
+  await expectGrpcResync(revision);
   const mistaken = await runCommand(mirror, { environment });
   expect([mistaken.code, mistaken.stderr]).toEqual([4, expect.stringContaining('--overwrite') as string]);
 });
