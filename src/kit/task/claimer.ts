@@ -85,6 +85,7 @@ export class Claimer {
     let wakeAtMs = readyQueue.nextPollAtMs;
     const isFirst = (task: ReadyTask): boolean => this.#positionFor(task) === 0;
     const isDue = (task: ReadyTask): boolean => {
+      if (this.#passesOver(task)) return false;
       const dueMs = this.#claimTimeMs(task);
       if (dueMs > nowMs) wakeAtMs = Math.min(wakeAtMs, dueMs);
       return dueMs <= nowMs;
@@ -128,15 +129,16 @@ export class Claimer {
     if (waitMs > 0) return waitMs;
     if (!this.deferredTasks.isEmpty) return this.#claimDeferred(permit).then(() => 0);
     if (readyQueue.needsRead()) await readyQueue.read();
-    const batch = readyQueue.peek(Math.min(this.#batchSizeMax, permit.taskCount), () => true);
-    return batch.length > 0 ? this.#claimReady(batch, permit) : 0;
+    const batch = readyQueue.peek(Math.min(this.#batchSizeMax, permit.taskCount), (task) => !this.#passesOver(task));
+    if (batch.length > 0) return this.#claimReady(batch, permit);
+    return readyQueue.needsRead() ? 0 : (this.#permitWait = undefined);
   }
 
   #permitDelayMs({ gateChangeCount, gateVersion }: ClaimPermit): number {
     const { queue, workers, readyQueue } = this.#host;
     const nowMs = queue.kv.clock.nowMs();
     if (this.#permitWait?.gateChangeCount !== gateChangeCount) this.#permitWait = { gateChangeCount, sinceMs: nowMs };
-    const [next] = readyQueue.peek(1, () => true);
+    const [next] = readyQueue.peek(1, (task) => !this.#passesOver(task));
     const isForEveryWorker = next === undefined || workers.rankFor(next.queueEntry).count === workers.rank.count;
     const usualPosition = this.#hasFreedSlot ? 0 : positionForPermit(gateVersion, workers.rank);
     const position = isForEveryWorker ? usualPosition : this.#positionFor(next);
@@ -176,6 +178,15 @@ export class Claimer {
    */
   #mustRunAlone({ deaths = 0 }: TaskQueueEntry): boolean {
     return deaths >= (this.#host.queue.attempts > 2 ? 2 : 1);
+  }
+
+  /**
+   * Of the busy workers, only the first for a task that must run alone stops claiming until it is idle. Such a task
+   * holds its ordering key already, so passing over it keeps the order.
+   */
+  #passesOver(task: ReadyTask): boolean {
+    const isBusy = this.#host.slots.activeExecutions.size > 0;
+    return isBusy && this.#mustRunAlone(task.queueEntry) && this.#positionFor(task) !== 0;
   }
 
   async #claimAll(entries: readonly ClaimableTask[], isAlone: boolean, permit: ClaimPermit | undefined): Promise<void> {
