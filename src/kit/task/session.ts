@@ -379,7 +379,12 @@ export class WorkerSession {
   #onWorkersOrLimits(changes: readonly KeyChange[], isSnapshot: boolean, revision: number): void {
     const { layout } = this.#host.queue;
     const limits = changes.find(({ keyText }) => keyText === layout.limitsKey);
-    if (isSnapshot || limits !== undefined) this.#limiter.setLimits(limits?.entry, revision);
+    try {
+      if (isSnapshot || limits !== undefined) this.#limiter.setLimits(limits?.entry, revision);
+    } catch (error) {
+      // Running handlers continue. Every claim compares the limits, so none succeeds until they are repaired.
+      this.#host.reportError(error);
+    }
     const registrations = changes.filter((change) => change !== limits);
     const wasFirst = this.#workers.runsTimers;
     this.#workers.applyChanges(layout, registrations, isSnapshot);

@@ -30,6 +30,21 @@ test('the running limit applies to all workers together, and they reach it', asy
   expect([peak, f.errors]).toEqual([3, []]);
 });
 
+test('invalid limits stop claims until they are repaired, but no running handler', async () => {
+  await using f = await setUp();
+  const signals: AbortSignal[] = [];
+  f.open('a').work((_, { signal }) => (signals.push(signal), never()), { parallel: 2 });
+  await f.jobs.start('x');
+  await f.c.waitFor(() => signals.length === 1);
+  await f.kv.put('jobs/limits', 'not JSON');
+  await f.jobs.start('y');
+  await f.c.advance(3_000);
+  expect(signals.map(({ aborted }) => aborted)).toEqual([false]);
+  expect(String(f.errors[0])).toContain('the limits of a queue');
+  await f.kv.delete('jobs/limits');
+  await f.c.waitFor(() => signals.length === 2);
+});
+
 test('a claim fails if another worker has taken the last slot since its count', async () => {
   await using f = await setUp();
   await f.jobs.limit({ running: 1 });
