@@ -49,7 +49,7 @@ export interface TlsOptions {
   readonly passphrase?: string | undefined;
   /**
    * The host name or IP address that every node's certificate must match, also sent as SNI. At most 253
-   * characters. Default: the host of each address.
+   * characters. A client certificate with a cluster URI replaces that check. Default: the host of each address.
    */
   readonly servername?: string | undefined;
 }

@@ -66,7 +66,7 @@ export function addCredentialFlags(command: Command, nameVariable?: string): Com
       .addOption(
         new Option(
           '--servername <name>',
-          'connect with TLS, send this name as SNI, and verify it instead of the dialed host',
+          'connect with TLS, and use this name instead of the dialed host for SNI and host name checks',
         )
           .argParser(parseNonEmpty)
           .env('KVORUM_SERVERNAME'),
