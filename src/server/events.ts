@@ -52,7 +52,6 @@ type ProcessEvent =
       readonly clientsMax: number;
       /** True if `clientsMax` is the configured value, and was not lowered by the file descriptor limit. */
       readonly isWhole: boolean;
-      readonly isLimitedByMemory?: boolean;
       readonly strangersMax: number;
       readonly reserved: number;
       readonly limit: number;

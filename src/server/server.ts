@@ -55,6 +55,8 @@ import { isPriority, priorityRuleText } from './config/priority.js';
 import { ServerNode, type NodeOptions } from './node.js';
 import { systemClock, systemEntropy, systemTimers } from './platform.js';
 import { createNodeScrubber } from './scrub/node-scrubber.js';
+import { readCgroupMemoryLimit } from './config/cgroup.js';
+import { createClientMemoryCheck } from './resources/client-memory.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
 import { readOpenFileLimit } from './resources/open-files.js';
 import { beginStandaloneCall } from './resources/storage-calls.js';
@@ -280,35 +282,27 @@ interface NodeLogs {
   readonly audit: AuditLog | undefined;
 }
 
-type ConnectionPlan = DescriptorPlan & { readonly addressClientsMax: number };
-
 /** Divides the process's file descriptors and logs the result. Throws `CONFIG`. */
-function allocateDescriptors(
-  { members, node, memoryClientsMax = Infinity }: ClusterConfig,
-  report: EventReporter<NodeEvent>,
-): ConnectionPlan {
+function allocateDescriptors({ members, node }: ClusterConfig, report: EventReporter<NodeEvent>): DescriptorPlan {
   const openFiles = readOpenFileLimit();
   const plan = planDescriptors({
     openFiles,
     peerCount: members.length - 1,
     clientsMax: node.limits.clientsMax,
   });
-  const { unauthenticatedMax, reservedCount } = plan;
-  const clientsMax = Math.min(plan.clientsMax, memoryClientsMax);
-  const addressClientsMax = Math.max(1, Math.floor((plan.clientsMax * node.limits.addressClientsPercent) / 100));
+  const { clientsMax, unauthenticatedMax, reservedCount } = plan;
   const { limit, source: limitFrom } = openFiles;
   const isWhole = clientsMax === node.limits.clientsMax;
   report({
     kind: 'descriptorsPlanned',
     clientsMax,
     isWhole,
-    isLimitedByMemory: clientsMax === memoryClientsMax,
     strangersMax: unauthenticatedMax,
     reserved: reservedCount,
     limit,
     limitFrom,
   });
-  return { ...plan, clientsMax, addressClientsMax };
+  return plan;
 }
 
 /** The node's addresses and TLS policy, and what is served there. */
@@ -324,7 +318,7 @@ interface ServingOptions {
 async function startInDirectory(
   options: ResolvedOptions,
   { address, listenerOptions, tls, jwtVerifier, mountServices }: ServingOptions,
-  plan: ConnectionPlan,
+  plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
   const { nodeId, dataDirectory } = options;
@@ -335,7 +329,7 @@ async function startInDirectory(
   let shed = (): void => undefined;
   const directory = await openDataDir(options, plan, report, () => shed());
   const member = await prepareMember(directory, options, address, report);
-  const limits = transportLimits(plan, config);
+  const limits = transportLimits(plan, options.cluster);
   const isAccessEnabled = (): boolean => node.access.isEnabled === true;
   const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
   const { network } = listeners;
@@ -580,10 +574,23 @@ async function closeAll(
   }
 }
 
-function transportLimits(plan: ConnectionPlan, { limits }: NodeConfig): Partial<TransportLimits> {
-  const { clientsMax, addressClientsMax, memberLinksMax, unauthenticatedMax } = plan;
+function transportLimits(
+  plan: DescriptorPlan,
+  { node: { limits }, memoryClientsMax }: ClusterConfig,
+): Partial<TransportLimits> {
+  const { clientsMax, memberLinksMax, unauthenticatedMax } = plan;
+  const addressClientsMax = Math.max(1, Math.floor((clientsMax * limits.addressClientsPercent) / 100));
   const { bufferedBytesMax } = limits;
-  return { clientsMax, addressClientsMax, membersMax: memberLinksMax, unauthenticatedMax, bufferedBytesMax };
+  const hasMemoryForClient =
+    memoryClientsMax === undefined ? undefined : createClientMemoryCheck(memoryClientsMax, readCgroupMemoryLimit());
+  return {
+    clientsMax,
+    addressClientsMax,
+    hasMemoryForClient,
+    membersMax: memberLinksMax,
+    unauthenticatedMax,
+    bufferedBytesMax,
+  };
 }
 
 interface DataDir {
@@ -595,7 +602,7 @@ interface DataDir {
 /** `freeDescriptors` closes connections to free descriptors for files. */
 async function openDataDir(
   { dataDirectory, cluster }: ResolvedOptions,
-  plan: ConnectionPlan,
+  plan: DescriptorPlan,
   report: EventReporter<NodeEvent>,
   freeDescriptors: () => void,
 ): Promise<DataDir> {

@@ -12,11 +12,11 @@ export type SlotKind = 'client' | 'member';
 /** Member links beyond `membersMax` stay in the unauthenticated pool. */
 export type AdmissionLimits = Pick<
   TransportLimits,
-  'unauthenticatedMax' | 'clientsMax' | 'addressClientsMax' | 'membersMax'
+  'unauthenticatedMax' | 'clientsMax' | 'addressClientsMax' | 'hasMemoryForClient' | 'membersMax'
 >;
 
-/** Why a client gets no slot: the node's limit or the per-address limit is reached. */
-export type NoSlotReason = 'full' | 'address';
+/** Why a client gets no slot: the node's limit or the per-address limit is reached, or memory is short. */
+export type NoSlotReason = 'full' | 'address' | 'memory';
 
 interface Slot {
   readonly origin: RemoteOrigin;
@@ -80,6 +80,7 @@ export class Admission<Connection> {
       if (this.countsByKind.client >= clientsMax) return 'full';
       const ofAddress = this.clientCountByAddress.get(address) ?? 0;
       if (!isLocal && ofAddress >= addressClientsMax) return 'address';
+      if (this.limits.hasMemoryForClient?.(this.countsByKind.client) === false) return 'memory';
     } else if (this.countsByKind.member >= this.limits.membersMax) return undefined;
     this.removeUnauthenticated(connection, slot);
     slot.kind = kind;

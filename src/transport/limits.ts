@@ -5,6 +5,8 @@ export interface TransportLimits {
   /** Client connections in total, and per non-loopback address. */
   readonly clientsMax: number;
   readonly addressClientsMax: number;
+  /** Whether one more client fits into the memory, beside `clientCount` others. Default: always. */
+  readonly hasMemoryForClient?: ((clientCount: number) => boolean) | undefined;
   /** Inbound links from authenticated members. */
   readonly membersMax: number;
   /**

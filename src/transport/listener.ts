@@ -313,10 +313,11 @@ function slotKindForPath(path: string): SlotKind | undefined {
 /** Builds the error for a client that gets no slot. The message must fit into a WebSocket close reason. */
 function clientLimitError(reason: NoSlotReason, limits: TransportLimits, { remoteAddress }: Socket): KvorumError {
   const { clientsMax, addressClientsMax } = limits;
-  const message =
-    reason === 'full'
-      ? `the node is at its limit of ${clientsMax} clients: close some, add memory, raise limits.clientsMax or ulimit -n`
-      : `${toOrigin(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`;
-  const details = { clientsMax, addressClientsMax, isFull: reason === 'full' };
+  const message = {
+    full: `the node is at its limit of ${clientsMax} clients: close some, raise limits.clientsMax or ulimit -n`,
+    address: `${toOrigin(remoteAddress).address} is at its limit of ${addressClientsMax} clients: raise limits.addressClientsPercent`,
+    memory: 'the node uses 75% of its memory limit, so it takes no more clients: close some, or raise that limit',
+  }[reason];
+  const details = { clientsMax, addressClientsMax, isFull: reason !== 'address' };
   return new KvorumError('OVERLOADED', message, { details });
 }

@@ -50,7 +50,7 @@ export interface ClusterConfig {
   readonly priorityOf?: ReadonlyMap<NodeId, number>;
   /** The node settings, with defaults filled in. */
   readonly node: NodeConfig;
-  /** @internal Set if the memory limit allows fewer clients than the default of `limits.clientsMax`. */
+  /** @internal The clients that surely fit the memory limit, if they are fewer than the default of `limits.clientsMax`. */
   readonly memoryClientsMax?: number | undefined;
   /** The TLS settings; `undefined` turns off encryption and client authentication. */
   readonly tls?: TlsConfig | undefined;

@@ -44,9 +44,8 @@ const logMessages = {
   },
   descriptorsPlanned: {
     level: 'info',
-    text: ({ clientsMax, isWhole, isLimitedByMemory, limit, limitFrom, reserved }) => {
-      const resource = isLimitedByMemory === true ? 'the memory limit' : 'ulimit -n';
-      const advice = isWhole ? 'set by limits.clientsMax' : `raise ${resource} for more clients`;
+    text: ({ clientsMax, isWhole, limit, limitFrom, reserved }) => {
+      const advice = isWhole ? 'set by limits.clientsMax' : 'raise ulimit -n for more clients';
       return `accepting at most ${clientsMax} clients at once (${advice}); the file descriptor limit is ${limit} (from ${limitFrom}), of which ${reserved} are reserved`;
     },
     fields: ({ clientsMax, strangersMax, reserved, limit }) => ({

@@ -1,0 +1,32 @@
+// Decides whether a node under a memory limit can take another client. Most clients need less than the estimate for
+// the worst case, so beyond that estimate the process's actual memory decides.
+
+import { readFileSync } from 'node:fs';
+
+/** The rest is left for garbage, and for the streams that admitted clients have yet to open. */
+const usedShareMax = 3 / 4;
+
+/** `assuredCount` clients are always admitted. The result takes the number of connected clients. */
+export function createClientMemoryCheck(
+  assuredCount: number,
+  limitBytes: number,
+  readUsedBytes: () => number = readAnonymousBytes,
+): (clientCount: number) => boolean {
+  // Freed memory is rarely returned to the system, so a client that leaves must make room without a lower reading.
+  let countAtShortage = Infinity;
+  return (clientCount) => {
+    if (clientCount < assuredCount) return true;
+    if (readUsedBytes() < usedShareMax * limitBytes) countAtShortage = Infinity;
+    else if (countAtShortage === Infinity) countAtShortage = clientCount;
+    return clientCount < countAtShortage;
+  };
+}
+
+/** Leaves out the mapped tables, which the kernel can drop. Only Linux has a memory limit that the node reads. */
+function readAnonymousBytes(): number {
+  try {
+    return 1_024 * Number(/^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? Infinity);
+  } catch {
+    return Infinity;
+  }
+}
