@@ -1,4 +1,5 @@
 // A method that is given a callback warns once, and is executed unless the callback replaces its options.
+// A method warns once in a process, so this file needs a process of its own.
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
