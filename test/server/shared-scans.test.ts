@@ -13,11 +13,21 @@ function createScans() {
   const pauses: (() => void)[] = [];
   const results: Record<number, unknown> = {};
   const start = (requestId: number, fields: object = {}, failure?: Error): void => {
-    const frame = { kind: 'range', requestId, start: 'k', limit: 1_000, revision: 0, reverse: false, keysOnly: false, ...fields };
+    const frame = {
+      kind: 'range',
+      requestId,
+      start: 'k',
+      limit: 1_000,
+      revision: 0,
+      reverse: false,
+      keysOnly: false,
+      ...fields,
+    };
     scans.run(
       frame as ScanRequest,
       (proceed) => pauses.push(() => proceed(failure)),
-      (error, response) => (results[response.requestId] = error ?? (response.kind === 'page' && response.records.length)),
+      (error, response) =>
+        (results[response.requestId] = error ?? (response.kind === 'page' && response.records.length)),
     );
   };
   const finish = (): typeof results => {

@@ -79,7 +79,8 @@ test('a crowd of HTTP connections gets every response, also to a later request w
     request.admit();
     return { status: 200, headers: {}, body: `size=${(await request.readBodyBytes(1_000_000)).length};` };
   });
-  const post = (bytes: number): string => `POST /size HTTP/1.1\r\nhost: node\r\ncontent-length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
+  const post = (bytes: number): string =>
+    `POST /size HTTP/1.1\r\nhost: node\r\ncontent-length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
   const crowd = dial(port, crowdConnectionsMin + 50, post(0));
   await Promise.all(crowd.map((socket) => once(socket, 'data')));
   await Promise.all(
