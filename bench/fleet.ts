@@ -1,12 +1,15 @@
 // npm run bench:run -- fleet: many services with mutual TLS and access control, compared with etcd.
 //
-//   npm run bench:run -- fleet [--callers 64] [--rounds 3] [--build DIRECTORY] [--no-etcd]
+//   npm run bench:run -- fleet [--callers 64] [--rounds 3] [--cores 0.4] [--build DIRECTORY] [--no-etcd]
 //
 // Each caller has one request in flight, first on a client of its own and then on one client that all share. kvorum is
 // driven by its own client, and etcd by its Go client. Each round starts new nodes, warms them up with 15,000 puts and
 // gets, and then times 15,000 requests with values of 256 bytes. Connecting is not timed.
 //
-// The CPU time of the leader's main thread limits kvorum's rate when each member has cores of its own.
+// --cores gives each warmed-up member that share of a core, as if it had a slow machine of its own. It needs root and
+// cgroup v1. It measures separate clients only, and also a mix of nine gets to each put. The busiest member's main thread
+// limits kvorum's rate when each member has cores of its own.
+//
 // It needs Linux; run `bench/etcd/etcd.sh install` first.
 
 import { execFileSync } from 'node:child_process';
@@ -21,6 +24,7 @@ import { alignColumns } from '../src/cli/terminal/output.js';
 import { cleanUpAll, onCleanup, startProgram, temporaryDirectory } from '../test/e2e/processes.js';
 import { freePorts } from '../test/ports.js';
 import { connectOf } from '../test/upgrade/builds.js';
+import { createCgroup } from './cgroups.js';
 import { alternately, comparisonRow, runWithoutFailures } from './etcd-systems.js';
 import { machineName } from './machine.js';
 import { certificateFiles, etcdMemberCommand, etcdProgram, toFlags } from './secure-members.js';
@@ -30,11 +34,15 @@ const { values } = parseArgs({
   options: {
     callers: { type: 'string', default: '64' },
     rounds: { type: 'string', default: '3' },
+    cores: { type: 'string' },
     build: { type: 'string', default: '.' },
     'no-etcd': { type: 'boolean', default: false },
   },
 });
 const callerCount = integerParser(2, 1_000)(values.callers);
+const cores = values.cores === undefined ? undefined : Number(values.cores);
+if (cores !== undefined && !(cores >= 0.1 && cores <= 64))
+  throw new Error(`--cores must be a number from 0.1 to 64, not ${values.cores}`);
 const requestCount = 15_000;
 const kvorumPath = resolve(values.build, 'bin/kvorum.js');
 const connect = await connectOf(resolve(values.build));
@@ -43,7 +51,7 @@ const ports = await freePorts(6);
 const members = [0, 1, 2].map((index) => ({ id: `n${index + 1}`, address: `127.0.0.1:${ports[index]}` }));
 const endpoints = members.map(({ address }) => address);
 
-type Operation = 'put' | 'get';
+type Operation = 'put' | 'get' | 'mixed';
 type Figures = Readonly<Record<string, number>>;
 
 interface System {
@@ -85,10 +93,9 @@ const kvorum: System = {
     onCleanup(close);
     const value = Buffer.alloc(256, 'x');
     await Promise.all(clients.map((kv) => kv.put('bench/session', value)));
-    const leaderId = (await clients[0]?.status())?.leader;
-    const leaderPid = nodes.find(({ id }) => id === leaderId)?.pid;
     await sleep(1_000);
-    const [meter, leaderBefore, startMs] = [new CpuMeter(nodes), mainThreadMicroseconds(leaderPid), performance.now()];
+    const threadsBefore = nodes.map(({ pid }) => mainThreadMicroseconds(pid));
+    const [meter, startMs] = [new CpuMeter(nodes), performance.now()];
     const latenciesMs: number[] = [];
     let sentCount = 0;
     const runCaller = async (_: unknown, caller: number): Promise<void> => {
@@ -96,15 +103,17 @@ const kvorum: System = {
       while (kv !== undefined && sentCount < requestCount) {
         const key = `bench/${String(sentCount++).padStart(8, '0')}`;
         const sentMs = performance.now();
-        await (operation === 'put' ? kv.put(key, value) : kv.get(key));
+        const isPut = operation === 'put' || (operation === 'mixed' && Math.random() < 0.1);
+        await (isPut ? kv.put(key, value) : kv.get(key));
         latenciesMs.push(performance.now() - sentMs);
       }
     };
     await Promise.all(Array.from({ length: callerCount }, runCaller));
+    const threads = nodes.map(({ pid }, index) => mainThreadMicroseconds(pid) - (threadsBefore[index] ?? NaN));
     const figures = {
       'requests/s': (1_000 * requestCount) / (performance.now() - startMs),
       'CPU µs of nodes and clients': meter.read(requestCount).processorMicroseconds,
-      "CPU µs of the leader's main thread": (mainThreadMicroseconds(leaderPid) - leaderBefore) / requestCount,
+      'CPU µs of the busiest main thread': Math.max(...threads) / requestCount,
       'p99 ms': latenciesMs.sort((a, b) => a - b)[Math.floor(0.99 * requestCount)] ?? NaN,
     };
     await close();
@@ -143,6 +152,12 @@ const etcd: System = {
   },
 };
 
+/** A short period keeps the pauses of a throttled member short. */
+function limitCpu(pid: number, share: number): void {
+  const limits = { cfs_period_us: '10000', cfs_quota_us: String(Math.round(10_000 * share)) };
+  writeFileSync(createCgroup('cpu', String(pid), limits), String(pid));
+}
+
 async function runRound(system: System): Promise<Map<string, number>> {
   const nodes = members.map(({ id }, index) => {
     const [program = '', ...args] = system.startCommand(index, join(temporaryDirectory(), id));
@@ -153,13 +168,20 @@ async function runRound(system: System): Promise<Map<string, number>> {
   system.enableAccessControl();
   const round = new Map<string, number>();
   for (const operation of ['put', 'get'] as const) await system.measure(operation, 8, nodes);
-  for (const operation of ['put', 'get'] as const) {
-    for (const [shape, clientCount] of Object.entries({ separate: callerCount, shared: 1 })) {
+  if (cores !== undefined) for (const { pid } of nodes) limitCpu(pid, cores);
+  const stop = (): Promise<unknown> =>
+    Promise.all(nodes.map(({ command }) => (command.child.kill('SIGKILL'), command.result)));
+  // A cgroup can be removed only after its process has ended.
+  onCleanup(stop);
+  const operations: Operation[] = cores === undefined ? ['put', 'get'] : ['put', 'get', 'mixed'];
+  const shapes = cores === undefined ? { separate: callerCount, shared: 1 } : { separate: callerCount };
+  for (const operation of operations) {
+    for (const [shape, clientCount] of Object.entries(shapes)) {
       const figures = await system.measure(operation, clientCount, nodes);
       for (const [name, figure] of Object.entries(figures)) round.set(`${operation}, ${shape}: ${name}`, figure);
     }
   }
-  await Promise.all(nodes.map(({ command }) => (command.child.kill('SIGKILL'), command.result)));
+  await stop();
   return round;
 }
 
