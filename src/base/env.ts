@@ -18,6 +18,12 @@ export interface Clock {
   wallMs(): Millis;
 }
 
+/** How long the event loop has worked and waited since the process started. */
+export interface EventLoopTimes {
+  readonly activeMs: Millis;
+  readonly idleMs: Millis;
+}
+
 /** Identifies a timer for `clear`. */
 export type TimerHandle = unknown;
 

@@ -131,7 +131,7 @@ export interface ReadOptions extends CallOptions {
   readonly minRevision?: Revision | undefined;
   /**
    * Which node serves the read: the leader, or the node with the lowest latency. Default: the leader, except
-   * that linearizable reads go to a follower while it is measurably faster.
+   * that linearizable reads go to a follower while it is measurably faster or the leader is busy.
    */
   readonly readFrom?: 'leader' | 'nearest' | undefined;
 }

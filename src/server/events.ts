@@ -2,7 +2,7 @@
 // coverage points and planned crashes all derive from these events, never from one another, and listeners
 // never affect the node's behaviour. The log messages are in observability/log-messages.ts.
 
-import type { Clock, LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
+import type { Clock, EventLoopTimes, LinkId, Millis, NodeEnv, NodeId } from '../base/env.js';
 import type { LogDivergence } from '../raft/io.js';
 import type { LogIndex, Term } from '../raft/types.js';
 import type { StorageEvent } from '../storage/events.js';
@@ -218,6 +218,10 @@ type SlownessEvent =
   | { readonly kind: 'handsOverForStore'; readonly forMs: Millis }
   /** The leader starts a transfer to a voter of higher priority. */
   | { readonly kind: 'handsOverForPriority'; readonly peer: NodeId }
+  /** A busy leader has begun to route the linearizable reads of some clients to a follower. */
+  | { readonly kind: 'readsSpread'; readonly peer: NodeId }
+  /** The leader has taken those reads back. If it is still busy, the follower lags or does not respond. */
+  | { readonly kind: 'readsReturned'; readonly peer: NodeId; readonly isLeaderBusy: boolean }
   /** The round trip exceeds a third of the minimum election timeout. */
   | {
       readonly kind: 'roundTripLong';
@@ -492,4 +496,6 @@ export interface ServerEnv extends NodeEnv<NodeEvent> {
    * reading its clock takes virtual time and would change the schedule.
    */
   readonly requestClock?: Pick<Clock, 'nowMs'>;
+  /** Without it, a leader never spreads its reads. */
+  readonly eventLoopTimes?: (() => EventLoopTimes) | undefined;
 }

@@ -50,6 +50,7 @@ import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { StorageCalls } from './resources/storage-calls.js';
+import { ReadRoutes } from './spreading/read-routes.js';
 import { Services, type ServicesOptions } from './services.js';
 import { collectSnapshotStats, type SnapshotStats } from './snapshots/stats.js';
 
@@ -134,6 +135,7 @@ export class ServerNode {
    */
   private readonly inProcessClients: ClientConnections;
   private readonly inProcessLinks: InProcessLinks;
+  private readonly readRoutes = new ReadRoutes((principal) => this.access.rateLimiter.limitsRequests(principal));
   private readonly relay: Relay;
   private readonly localCallers: LocalCallers;
   private readonly lifecycle: Lifecycle;
@@ -174,7 +176,7 @@ export class ServerNode {
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
     const extendLogins: ServicesOptions['extendLogins'] = (extensions) => this.access.extendLogins?.(extensions);
     const avoidsLeading = (): boolean => this.phase !== 'started' || options.avoidsLeading?.() === true;
-    this.clients = this.createClients(network, scheduleFlush, this.access.connectionLimiter);
+    this.clients = this.createClients(network, scheduleFlush, this.access.connectionLimiter, this.readRoutes);
     this.inProcessLinks = new InProcessLinks(env.timers, runGuarded, () => this.inProcessClients);
     this.inProcessClients = this.createClients(this.inProcessLinks, scheduleFlush);
     this.localCallers = new LocalCallers({
@@ -206,7 +208,7 @@ export class ServerNode {
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) =>
-        (this.services = new Services(replica, { ...options, extendLogins, avoidsLeading }, marker)),
+        (this.services = new Services(replica, { ...options, extendLogins, avoidsLeading }, marker, this.readRoutes)),
       queueTokenlessJoiner: (node) => this.services?.memberChanges.queueTokenlessJoiner(node),
       fail: (error) => this.fail(error),
       scheduleFlush,
@@ -631,6 +633,7 @@ export class ServerNode {
     network: ClientLinks,
     scheduleFlush: () => void,
     connectionLimiter?: UserCountLimiter,
+    readRoutes?: ReadRoutes,
   ): ClientConnections {
     const { report, timers } = this.env;
     const { limits } = this.options.config;
@@ -645,6 +648,7 @@ export class ServerNode {
       classifyClient: (principal) => this.access.classifyClient(principal),
       rateLimiter: this.access.rateLimiter,
       connectionLimiter,
+      readRoutes,
       handleRequest: (caller, frame) => dispatcher.handleRequest(caller, frame),
       tryRelay: (caller, frame) => this.relay.tryRelay(caller, frame),
       fetchClusterTime: (caller, done) => this.relay.fetchClusterTime(caller, done),

@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import type { Clock, Entropy, NodeTimers } from '../base/env.js';
+import type { Clock, Entropy, EventLoopTimes, NodeTimers } from '../base/env.js';
 import { acceptPriority } from '../transport/accept-priority.js';
 import { timeoutMsMax } from '../wire/limits.js';
 
@@ -10,6 +10,11 @@ export const systemClock: Clock = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
 };
+
+export function eventLoopTimes(): EventLoopTimes {
+  const { active, idle } = performance.eventLoopUtilization();
+  return { activeMs: active, idleMs: idle };
+}
 
 /**
  * Callbacks for the end of the tick. They share one `setImmediate`, because a `setImmediate` costs more than

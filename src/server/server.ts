@@ -53,7 +53,7 @@ import { Metrics, type MetricSource } from './observability/metrics.js';
 import { NodeLog } from './observability/node-log.js';
 import { isPriority, priorityRuleText } from './config/priority.js';
 import { ServerNode, type NodeOptions } from './node.js';
-import { systemClock, systemEntropy, systemTimers } from './platform.js';
+import { eventLoopTimes, systemClock, systemEntropy, systemTimers } from './platform.js';
 import { createNodeScrubber } from './scrub/node-scrubber.js';
 import { readCgroupMemoryLimit } from './config/cgroup.js';
 import { createClientMemoryCheck } from './resources/client-memory.js';
@@ -202,6 +202,7 @@ const systemEnv = {
   timers: systemTimers,
   entropy: systemEntropy,
   requestClock: systemClock,
+  eventLoopTimes,
 };
 
 /** Shutdown logs a warning after waiting this long for the disk. */

@@ -22,6 +22,8 @@ import { VoterProbe } from './members/voter-probe.js';
 import { computeHealth, describePlacement, type LocalHealth } from './observability/health.js';
 import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
+import type { ReadRoutes } from './spreading/read-routes.js';
+import { ReadSpreader } from './spreading/read-spreader.js';
 import { WatchHub } from './watch/hub.js';
 
 /** The limit on bytes buffered for all watchers. */
@@ -56,8 +58,9 @@ export class Services implements ReplicaServices {
   readonly preferredLeader: PreferredLeader;
   private readonly replica: ReplicaHandle;
   private readonly logins: Logins;
+  private readonly readSpreader: ReadSpreader;
 
-  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker) {
+  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker, readRoutes: ReadRoutes) {
     const { clusterName, hashPassword = threadPoolHasher, priority = 0, avoidsLeading = () => false } = options;
     this.replica = replica;
     this.access = createAccessGate(replica, options, marker, (caller, frame, write) =>
@@ -82,6 +85,7 @@ export class Services implements ReplicaServices {
     });
     this.requests = this.requestService.requests;
     this.proposedEntries = this.requestService.proposals;
+    this.readSpreader = new ReadSpreader(replica, readRoutes);
     this.watches = createWatchHub(replica);
     this.backups = new Backups(replica.context, replica.readBarrier, replica.writer, clusterName);
   }
@@ -141,6 +145,7 @@ export class Services implements ReplicaServices {
     this.requestService.onLeadershipEnded();
     this.memberChanges.onLeadershipEnded();
     this.logins.onLeadershipEnded();
+    this.readSpreader.stop();
   }
 
   dropWrites(): void {
@@ -150,6 +155,7 @@ export class Services implements ReplicaServices {
   tick(): void {
     this.memberChanges.tick();
     this.preferredLeader.tick();
+    this.readSpreader.tick();
     this.access.tick();
     this.requestService.onHeartbeat();
   }
@@ -161,6 +167,7 @@ export class Services implements ReplicaServices {
     this.watches.halt();
     this.backups.halt();
     this.preferredLeader.halt();
+    this.readSpreader.stop();
   }
 }
 

@@ -72,7 +72,7 @@ export const readLevelMutants: readonly Mutant[] = [
     name: 'weaker reads omit the latest revision that the client has seen',
     edits: [
       {
-        file: 'client/engine/read-routing.ts',
+        file: 'client/engine/seen-revision.ts',
         find: '    return { ...request, minRevision: this.highestRevision };\n',
         replace: '    return request;\n',
       },

@@ -475,6 +475,7 @@ export const serverFrameOf = {
   }),
   counted: fc.record({ kind: fc.constant('counted' as const), requestId: uint, revision: uint, count: uint }),
   status: fc.record({ kind: fc.constant('status' as const), requestId: uint, status }),
+  readRoute: fc.record({ kind: fc.constant('readRoute' as const), followerId: fc.constantFrom(undefined, 'n2') }),
   pong: fc.record({ kind: fc.constant('pong' as const), requestId: uint }),
   streamData: fc.record({
     kind: fc.constant('streamData' as const),

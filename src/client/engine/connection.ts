@@ -24,7 +24,7 @@ import type { LinkId } from './env.js';
 import { LivenessMonitor } from './liveness.js';
 import { Outbox } from './outbox.js';
 import type { PendingRequest, RequestConnection, SentRequest } from './pending-request.js';
-import { ReadStats } from './read-routing.js';
+import { ReadStats } from './read-stats.js';
 import type { EngineResult } from './requests.js';
 import { StreamTable, type StreamHandle, type StreamReader, type StreamRequest } from './streams.js';
 import { Timer } from './timer-queue.js';
@@ -48,6 +48,8 @@ export interface ConnectionEvents {
   onMembershipChanged(hello: ServerHello): void;
   onReady(connection: Connection): void;
   onLeaderNotice(connection: Connection, notice: LeaderNotice): void;
+  /** A node no longer routes this client's reads to the follower. */
+  onReadRouteEnded(followerId: string): void;
   onResponse(connection: Connection, request: SentRequest, response: EngineResult | ErrorResponse): void;
   /** A response to a request that was given up or sent to another node. */
   onLateResponse(response: EngineResult | ErrorResponse): void;
@@ -94,6 +96,8 @@ export class Connection implements LinkOwner, RequestConnection {
   noLeaderReason = '';
   /** After NOT_LEADER, the node is not treated as leader until this time. */
   notLeaderUntilMs = -Infinity;
+  /** The follower to which this node, as a busy leader, routes the client's linearizable reads. */
+  assignedFollowerId: string | undefined = undefined;
   /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
   outstandingReadCount = 0;
@@ -117,6 +121,7 @@ export class Connection implements LinkOwner, RequestConnection {
    * was delayed behind many responses.
    */
   private pingId = 0;
+  private latencyMeasuredAtMs = -Infinity;
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
@@ -189,6 +194,11 @@ export class Connection implements LinkOwner, RequestConnection {
 
   hasReceivedSince(sinceMs: number): boolean {
     return this.liveness.hasReceivedSince(sinceMs);
+  }
+
+  /** Whether `latencyMs` includes a pong that arrived after this time. */
+  hasLatencySince(sinceMs: number): boolean {
+    return this.latencyMeasuredAtMs > sinceMs;
   }
 
   /** Dials immediately if the connection is down or parked. */
@@ -420,9 +430,18 @@ export class Connection implements LinkOwner, RequestConnection {
         this.handleLeaderNotice(frame);
         this.events.onLeaderNotice(this, frame);
         return;
+      case 'readRoute': {
+        const formerId = this.assignedFollowerId;
+        this.assignedFollowerId = frame.followerId;
+        if (formerId !== undefined) this.events.onReadRouteEnded(formerId);
+        return;
+      }
       case 'pong': {
         const roundTripMs = this.liveness.roundTripMs(nowMs);
-        if (roundTripMs !== undefined && frame.requestId === this.pingId) this.recordLatency(roundTripMs);
+        if (roundTripMs !== undefined && frame.requestId === this.pingId) {
+          this.recordLatency(roundTripMs);
+          this.latencyMeasuredAtMs = nowMs;
+        }
         this.clusterTime.onPong(frame);
         return;
       }
@@ -481,6 +500,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.leaderId = hello.leaderId;
     this.leaderTerm = hello.term;
     this.noLeaderReason = '';
+    this.assignedFollowerId = undefined;
     this.notLeaderUntilMs = -Infinity;
     this.readStats.reset();
     this.clusterTime.recordTime(hello.nodeId, hello.clusterTimeMs);

@@ -11,7 +11,8 @@ import { Connection, type ConnectionEvents } from './connection.js';
 import type { EngineContext } from './context.js';
 import { addressesMax, streamsMax } from './limits.js';
 import type { PendingRequest } from './pending-request.js';
-import { isSlower, ReadRouter } from './read-routing.js';
+import { ReadRouter } from './read-routing.js';
+import { isSlower } from './read-stats.js';
 import { RelaySelector } from './relay-selector.js';
 import type { StreamRequest } from './streams.js';
 import { Timer } from './timer-queue.js';
@@ -486,7 +487,7 @@ export class Connections {
     return itself.leaderTerm >= term && itself.leaderId !== nodeId;
   }
 
-  private readyConnectionTo(nodeId: string): Connection | undefined {
+  readyConnectionTo(nodeId: string): Connection | undefined {
     for (const connection of this.connectionsByAddress.values()) {
       if (connection.state === 'ready' && connection.nodeId === nodeId) return connection;
     }

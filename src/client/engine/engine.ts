@@ -32,7 +32,7 @@ import { readBothClocks, msBetween, type ClockReading } from './liveness.js';
 import { RequestQueues } from './request-queues.js';
 import { createRequest, type PendingRequest, type RequestOwner, type SentRequest } from './pending-request.js';
 import type { EngineCallback, EngineRequest, EngineResult } from './requests.js';
-import { SeenRevisionTracker } from './read-routing.js';
+import { SeenRevisionTracker } from './seen-revision.js';
 import { Sessions, type WriteOutcome } from './sessions.js';
 import {
   createRejectedStream,
@@ -467,9 +467,16 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
 
   onNodeUnresponsive(connection: Connection): void {
     this.connections.onUnresponsive(connection);
-    if (this.connections.isLeaderMissing) return;
-    // The caller did not choose this silent node and the leader is responsive, so resend these reads
-    // elsewhere without waiting for the timeout.
+    if (!this.connections.isLeaderMissing) this.withdrawReads(connection);
+  }
+
+  onReadRouteEnded(followerId: string): void {
+    const follower = this.connections.readyConnectionTo(followerId);
+    if (follower !== undefined && follower !== this.connections.leader) this.withdrawReads(follower);
+  }
+
+  /** Retries the reads for which the caller did not choose this node, because it may never respond. */
+  private withdrawReads(connection: Connection): void {
     this.rerouteRequests(connection.withdrawRequests(({ readFrom }) => readFrom === 'leaderOrFaster'));
     this.sender.scheduleSend();
   }
@@ -548,6 +555,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     this.abandonedFirstWrite.onLeaderChanged(leader);
     const former = this.lastLeader;
     this.lastLeader = leader;
+    if (former?.assignedFollowerId !== undefined) this.onReadRouteEnded(former.assignedFollowerId);
     for (const connection of this.connections.all) {
       if (connection === leader) continue;
       const isFormer = connection === former;

@@ -1,87 +1,8 @@
-// The client's read routing: tracks which nodes are up to date and how fast they serve reads, and picks the
-// preferred node. A node that is catching up or has no leader takes a while to reject a read that needs
-// recent data. After such a rejection, these reads go to other nodes for some time. The node can still serve
-// stale reads.
+// Picks the node for a linearizable read that may go to any node.
 
-import type { Revision } from '../../kv/commands.js';
-import type { EngineContext } from './context.js';
-import type { PendingRequest, SentRequest } from './pending-request.js';
-import type { EngineRequest, EngineResult } from './requests.js';
-
-export class ReadStats {
-  /** How many `nearest` reads this node received recently. */
-  recentReadCount = 0;
-  /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
-  readLatencyMs = 0;
-  /**
-   * The number of samples in `readLatencyMs` since the node connected or its last trial (a few test reads, see
-   * `ReadRouter`) began.
-   */
-  sampleCount = 0;
-  lastLatencyTrialAtMs = -Infinity;
-  sampledAtMs = -Infinity;
-  private readonly context: EngineContext;
-  private laggingUntilMs = -Infinity;
-
-  constructor(context: EngineContext) {
-    this.context = context;
-  }
-
-  /** Resets the statistics after a reconnect. */
-  reset(): void {
-    this.laggingUntilMs = -Infinity;
-    this.readLatencyMs = 0;
-    this.sampleCount = 0;
-  }
-
-  /** Starts a trial: the next sample replaces the outdated average. */
-  beginLatencyTrial(nowMs: number): void {
-    this.lastLatencyTrialAtMs = nowMs;
-    this.sampleCount = 0;
-  }
-
-  /**
-   * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
-   * time.
-   */
-  recordLatency(request: SentRequest, nowMs: number): void {
-    if (request.sentAtMs < this.sampledAtMs || !isLatencySample(request)) return;
-    const tookMs = nowMs - request.sentAtMs;
-    this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
-    this.sampledAtMs = nowMs;
-  }
-
-  /** Records that the node served the request, or rejected it as temporarily unavailable. */
-  onResponse(request: PendingRequest, isRejected: boolean): void {
-    const { env, limits } = this.context;
-    if (isRejected && request.needsSeenRevision) this.laggingUntilMs = env.clock.nowMs() + limits.readDenialMs;
-    // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
-    else if (request.needsLatestState) this.laggingUntilMs = -Infinity;
-  }
-
-  canServe(request: PendingRequest, nowMs: number): boolean {
-    return !request.needsSeenRevision || this.laggingUntilMs <= nowMs;
-  }
-}
-
-/**
- * Whether the request's duration depends only on the route to the node. The duration of a range depends on
- * its size, and a read with `minRevision` may have to wait.
- */
-function isLatencySample({ request, needsLatestState }: PendingRequest): boolean {
-  return needsLatestState && request.kind === 'get' && request.minRevision === 0;
-}
-
-/**
- * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
- * are unreliable just after the client starts.
- */
-const latencyToleranceMs = 10;
-const latencyToleranceFactor = 2;
-
-export function isSlower(latencyMs: number, thanMs: number): boolean {
-  return latencyMs > thanMs * latencyToleranceFactor && latencyMs > thanMs + latencyToleranceMs;
-}
+import { AssignedFollower } from './assigned-follower.js';
+import type { PendingRequest } from './pending-request.js';
+import { isEligibleForRead, isLatencySample, isSlower, type ReadCandidate } from './read-stats.js';
 
 /**
  * The minimum gets and time between trials, so that trial reads are too rare to affect the 99th percentile.
@@ -107,24 +28,14 @@ const dropFollowerLatencyRatio = 0.9;
  */
 const latencySampleAgeMsMax = 60_000;
 
-/** The part of a connection that `ReadRouter` uses. */
-export interface ReadCandidate {
-  readonly state: string;
-  readonly isSuspect: boolean;
-  readonly latencyMs: number;
-  readonly readStats: ReadStats;
-  probeLiveness(nowMs: number): void;
-  hasReceivedSince(sinceMs: number): boolean;
-}
-
 /**
- * Picks the preferred node for linearizable reads that may go to any node. A follower must consult the
- * leader, which costs the cluster more and is faster only if the client's own route to the leader is worse.
- * Pings cannot show that, so there are occasional trials: a node with a promising ping time is pinged again
- * and, once it responds, gets a real read.
+ * Prefers a follower that is much nearer to the client than the leader, then the follower that a busy leader has
+ * assigned, and then the leader. Pings cannot show that a near follower is faster, because it must consult the leader.
+ * So there are occasional trials: a node with a promising ping time is pinged again and, once it responds, gets a real read.
  */
 export class ReadRouter<Node extends ReadCandidate> {
   private readonly nodes: ReadonlyMap<string, Node>;
+  private readonly assignedFollower = new AssignedFollower<Node>();
   /** The follower that is preferred over the leader, if any. */
   private preferredFollower: Node | undefined = undefined;
   private latencyTrialNode: Node | undefined = undefined;
@@ -153,7 +64,7 @@ export class ReadRouter<Node extends ReadCandidate> {
       if (!isQuicker || !isSampleRecent || !isEligibleForRead(preferredFollower, request, nowMs))
         this.preferredFollower = undefined;
     }
-    const usual = this.preferredFollower ?? leader;
+    const usual = this.preferredFollower ?? this.assignedFollower.nodeFor(request, leader, this.nodes, nowMs) ?? leader;
     if (!isLatencySample(request)) return usual;
     if (
       ++this.getsSinceLatencyTrial >= getsBetweenLatencyTrialsMin &&
@@ -174,7 +85,9 @@ export class ReadRouter<Node extends ReadCandidate> {
     for (const node of this.nodes.values()) {
       if (node === usual || !isEligibleForRead(node, request, nowMs)) continue;
       const hasChance =
-        node === leader ? dropFollowerLatencyRatio * node.latencyMs < usualMs : isSlower(usualMs, node.latencyMs);
+        node === leader
+          ? usual === this.preferredFollower && dropFollowerLatencyRatio * node.latencyMs < usualMs
+          : isSlower(usualMs, node.latencyMs);
       if (
         hasChance &&
         (next === undefined || node.readStats.lastLatencyTrialAtMs < next.readStats.lastLatencyTrialAtMs)
@@ -205,7 +118,7 @@ export class ReadRouter<Node extends ReadCandidate> {
     }
     const { readLatencyMs, sampleCount } = node.readStats;
     // Wait for the previous trial read, and try a follower only if the leader is clearly further away. A
-    // leader that is near but slow is busy, and the follower would have to wait for it too.
+    // leader that is near but slow is busy, and assigns the followers itself.
     if (sampleCount < this.latencyTrialReadCount || !isSlower(leader.latencyMs, node.latencyMs)) return undefined;
     const usualMs = usual.readStats.readLatencyMs;
     if (
@@ -220,37 +133,5 @@ export class ReadRouter<Node extends ReadCandidate> {
       this.latencyTrialNode = undefined;
     }
     return node;
-  }
-}
-
-function isEligibleForRead(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
-  return node.state === 'ready' && !node.isSuspect && node.readStats.canServe(request, nowMs);
-}
-
-/**
- * The newest revision that this client has seen in any response or watch. Weaker reads never return an older
- * one, on any node and under any leader ("read your writes" and "monotonic reads"; D. Terry et al., 1994). If
- * a node has not reached it, the client retries on another.
- */
-export class SeenRevisionTracker {
-  private highestRevision: Revision = 0;
-
-  get revision(): Revision {
-    return this.highestRevision;
-  }
-
-  onResponse(response: EngineResult): void {
-    if ('revision' in response) this.observe(response.revision);
-  }
-
-  observe(revision: Revision): void {
-    if (revision > this.highestRevision) this.highestRevision = revision;
-  }
-
-  /** Adds `minRevision` to a request. Reads at a fixed revision and linearizable reads do not need it. */
-  withMinRevision(request: EngineRequest): EngineRequest {
-    if (!('minRevision' in request) || request.consistency.kind === 'linearizable') return request;
-    if (request.revision > 0 || request.minRevision >= this.highestRevision) return request;
-    return { ...request, minRevision: this.highestRevision };
   }
 }

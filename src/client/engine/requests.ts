@@ -15,7 +15,7 @@ import type { ResponseFrame } from '../../wire/clients/responses.js';
 /**
  * `leader`: the leader, unless it is busy or missing. `nearest`: the connected node with the lowest latency.
  * `leaderOnly`: only the leader. `leaderOrFaster`: like `leader`, but linearizable reads go to a follower
- * that is measurably faster.
+ * that is measurably faster, or that a busy leader has assigned.
  */
 export type ReadFrom = 'leader' | 'nearest' | 'leaderOnly' | 'leaderOrFaster';
 

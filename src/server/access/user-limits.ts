@@ -87,6 +87,10 @@ export class UserRateLimiter {
     return user && buckets && rateLimitError(user, buckets, isWrite);
   }
 
+  limitsRequests(principal: Principal): boolean {
+    return findLimitedUser(this.table, principal)?.limits.requestsPerSecond !== undefined;
+  }
+
   private bucketsFor(user: User): RateBuckets | undefined {
     const { requestsPerSecond: availableRequests = Infinity, writeBytesPerSecond: availableBytes = Infinity } =
       user.limits;

@@ -18,6 +18,7 @@ import { commandLevels } from '../../kv/format-level.js';
 import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2RejectionMessage, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
+import { isRoutedRead, readRouteFormatLevel } from '../../wire/clients/read-routes.js';
 import { healthFieldsFormatLevel } from '../../wire/clients/status.js';
 import { negotiateProtocol, largeValuesProtocol, localVersions } from '../../wire/versions.js';
 import { encodeServerMessages, encodeStreamDataPrefix } from '../../wire/clients/response-codec.js';
@@ -32,6 +33,7 @@ import {
   type Principal,
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
+import type { ReadRoutes, RoutedClient } from '../spreading/read-routes.js';
 import { isRequestFrame, type OpenStreams, type RequestFrame } from './dispatcher.js';
 import { getDelegatedCaller, type LinkRequester } from './delegated-caller.js';
 import { adaptToProtocol3 } from './protocol-3.js';
@@ -69,6 +71,7 @@ export interface ClientConnectionsOptions {
    * error if the limit is reached.
    */
   readonly connectionLimiter?: { acquireSlot(principal: Principal): (() => void) | KvorumError } | undefined;
+  readonly readRoutes?: Pick<ReadRoutes, 'onRead' | 'onClosed'> | undefined;
   handleRequest(caller: Caller, frame: RequestFrame): void;
   /** Relays a request that needs another node, and returns whether it did. */
   tryRelay(caller: Caller, frame: RequestFrame): boolean;
@@ -98,7 +101,7 @@ const streamBacklogBytes = 2 * linkBacklogBytes;
 export const flushedClientsPerTickMax = 1_024;
 
 /** One connection, as a `Caller`. Responses to a closed connection are dropped. */
-class ClientConnection implements StreamCaller {
+class ClientConnection implements StreamCaller, RoutedClient {
   /** If the client presents a token, the token's principal replaces this one during the handshake. */
   principal: Principal;
   /** Set once the hello of a client with a token has arrived. */
@@ -115,6 +118,7 @@ class ClientConnection implements StreamCaller {
   isProtocol2 = false;
   supportsSlots = false;
   supportsHealth = false;
+  supportsReadRoutes = false;
   isProtocol3 = false;
   /** The client cannot reach the leader, and has asked this node to relay its requests. */
   wantsRelay = false;
@@ -148,6 +152,10 @@ class ClientConnection implements StreamCaller {
   respond(frame: ResponseFrame): void {
     if (this.requests.end(frame.requestId))
       this.clients.enqueue(this, this.isProtocol3 ? adaptToProtocol3(frame) : frame);
+  }
+
+  sendReadRoute(followerId: string | undefined): void {
+    this.clients.enqueue(this, { kind: 'readRoute', followerId });
   }
 
   sendFrames(frames: readonly (StreamData | StreamEnd)[]): void {
@@ -326,6 +334,7 @@ export class ClientConnections {
     const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
     const excess = this.options.rateLimiter?.charge(client.principal, frame);
     if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
+    if (client.supportsReadRoutes && isRoutedRead(frame)) this.options.readRoutes?.onRead(client);
     if (client.requests.begin(frame)) {
       const mayLeave = client.wantsRelay || frame.kind === 'status';
       const caller = requester === undefined ? client : getDelegatedCaller(client, requester);
@@ -390,6 +399,7 @@ export class ClientConnections {
     client.isHandshakeDone = true;
     client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
     client.supportsHealth = hello.formatLevelMax >= healthFieldsFormatLevel;
+    client.supportsReadRoutes = hello.formatLevelMax >= readRouteFormatLevel;
     this.enqueue(client, own);
   }
 
@@ -524,6 +534,7 @@ export class ClientConnections {
     client.releaseUserSlot?.();
     client.outbox = [];
     this.clientsByLink.delete(client.link);
+    this.options.readRoutes?.onClosed(client);
     this.scheduler.removeConnection(client);
     this.options.streams.releaseCaller(client);
   }

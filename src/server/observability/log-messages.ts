@@ -339,6 +339,17 @@ const logMessages = {
     level: 'info',
     text: ({ peer }) => `node ${peer} has a higher priority: transferring leadership`,
   },
+  readsSpread: {
+    level: 'info',
+    text: ({ peer }) => `the leader is busy: routing the reads of some clients to node ${peer}`,
+    rateLimitKey: peerRateLimitKey,
+  },
+  readsReturned: {
+    level: 'info',
+    text: ({ peer, isLeaderBusy }) =>
+      `no longer routing reads to node ${peer}: ${isLeaderBusy ? 'it lags or does not respond' : 'the load has dropped'}`,
+    rateLimitKey: peerRateLimitKey,
+  },
   handsOverForStore: {
     level: 'warn',
     text: ({ forMs }) => `the storage has made no progress for ${forMs} ms: transferring leadership`,

@@ -16,7 +16,7 @@ import {
 import { encodeClientMessages } from '../../wire/clients/request-codec.js';
 import type { PingRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
-import type { PongResponse } from '../../wire/clients/responses.js';
+import { isResponseFrame, type PongResponse } from '../../wire/clients/responses.js';
 import { peekCommand } from '../../wire/commands/command-codec.js';
 import { isLeaseOperation, mayShed, operationCost } from '../../wire/commands/cost.js';
 import type { RelayResponses } from '../../wire/peers/relay-frames.js';
@@ -136,7 +136,7 @@ export class RelaySender {
   receive(peer: NodeId, { message }: RelayResponses): void {
     for (const frame of decodeServerFrames(message)) {
       const { kind } = frame;
-      if (kind === 'hello' || kind === 'leader' || kind === 'streamData' || kind === 'streamEnd')
+      if (kind !== 'pong' && !isResponseFrame(frame))
         throw new KvorumError('PROTOCOL', `node ${peer} relayed a ${kind} frame, which is not a response`);
       const pending = this.pendingById.get(frame.requestId);
       if (pending?.item.peer !== peer) continue;

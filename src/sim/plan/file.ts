@@ -162,6 +162,7 @@ const knobsFields: FieldValidators<Knobs> = {
   snapshotLogBytesMax: optionalValidator(validatePositive),
   snapshotChunkBytes: optionalValidator(validatePositive),
   leaderLease: optionalValidator(validateBoolean),
+  saturatedUntilMs: optionalValidator(validatePositive),
   productionHistory: optionalValidator(validateBoolean),
   certificates: optionalValidator(validateBoolean),
 };

@@ -35,6 +35,8 @@ export interface Knobs {
   readonly snapshotChunkBytes?: number;
   /** Enables leader lease reads. Default false. */
   readonly leaderLease?: boolean;
+  /** Until this time, every node considers its CPU saturated, so a leader spreads its reads. Default 0. */
+  readonly saturatedUntilMs?: number;
   /** Retains as much history as a real node does by default, instead of the minimum. Default false. */
   readonly productionHistory?: boolean;
   /** Members authenticate with certificates. Default false. */

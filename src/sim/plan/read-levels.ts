@@ -1,4 +1,4 @@
-// Enables leader leases in some simulation plans (plan.ts), and stale reads in others. Both are added to a
+// Enables leader leases, stale reads or spread reads in some simulation plans (plan.ts). Each is added to a
 // finished plan from a separate random stream, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
@@ -7,6 +7,7 @@ import type { ClientPlan, Plan } from './plan.js';
 
 const leaderLeaseProbability = 0.15;
 const weakReadsProbability = 0.15;
+const busyLeaderProbability = 0.15;
 /** The share of leader lease runs that use the dedicated scenario. */
 const leaseScenarioProbability = 0.15;
 
@@ -24,7 +25,8 @@ export function withReadConsistency(random: Prng, plan: Plan, hasChosenShape = f
     });
     return { ...plan, knobs: { ...plan.knobs, leaderLease: true }, clients };
   }
-  if (sample < 1 - weakReadsProbability) return plan;
+  if (sample < 1 - weakReadsProbability - busyLeaderProbability) return plan;
+  if (sample < 1 - weakReadsProbability) return withBusyLeader(random, plan);
   return {
     ...plan,
     clients: plan.clients.map((client) => (random.chance(0.7) ? withWeakReads(random, client) : client)),
@@ -38,4 +40,10 @@ function withWeakReads(random: Prng, client: ClientPlan): ClientPlan {
     readFrom: random.chance(0.8) ? 'nearest' : 'leader',
     consistency: maxStalenessMs === undefined ? { kind: 'serializable' } : { kind: 'bounded', maxStalenessMs },
   };
+}
+
+/** The load ends among the faults, or lasts into the healed phase. */
+function withBusyLeader(random: Prng, plan: Plan): Plan {
+  const saturatedUntilMs = random.pick([5_000, plan.safetyMs, 2 * plan.safetyMs]);
+  return { ...plan, knobs: { ...plan.knobs, saturatedUntilMs } };
 }

@@ -26,6 +26,9 @@ const coveragePointByEvent: {
   stagingRemoved: ({ why }) => (why === 'unneeded' ? 'snapshot not needed' : undefined),
   snapshotOfferUnneeded: 'snapshot not needed',
   snapshotUnneeded: 'snapshot not needed',
+  readsSpread: 'reads routed to a follower',
+  readsReturned: ({ isLeaderBusy }) =>
+    isLeaderBusy ? 'reads taken from a faulty follower' : 'reads returned to the leader',
   watchFellBehind: 'watch fell behind',
   historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
 };

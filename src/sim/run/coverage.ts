@@ -82,6 +82,18 @@ const coverageGroups = {
       seedShareMin: commonSeedShareMin,
       description: 'a leader served a read without a heartbeat round',
     },
+    'reads routed to a follower': {
+      seedShareMin: commonSeedShareMin,
+      description: 'a busy leader assigned a client to a follower',
+    },
+    'reads taken from a faulty follower': {
+      seedShareMin: commonSeedShareMin,
+      description: 'a follower with assigned clients lagged or stopped responding',
+    },
+    'reads returned to the leader': {
+      seedShareMin: commonSeedShareMin,
+      description: 'a leader that was no longer busy took its reads back',
+    },
     'entries read back from the log': {
       seedShareMin: frequentSeedShareMin,
       description: 'a follower needed entries that were no longer in memory',

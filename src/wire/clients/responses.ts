@@ -101,6 +101,12 @@ export type ServerHello = FrameValue<typeof serverHelloFrame>;
 const leaderNoticeFrame = defineFrame(2, 'leader', { ...leadershipFields, why: message });
 export type LeaderNotice = FrameValue<typeof leaderNoticeFrame>;
 
+/**
+ * A busy leader names the follower that should get this client's linearizable reads. The route holds on this
+ * connection until the next such frame, and a frame without a follower ends it.
+ */
+const readRouteFrame = defineFrame(26, 'readRoute', { followerId: optional(nodeId) });
+
 /** A request that failed. */
 const errorFrame = defineFrame(3, 'error', {
   requestId,
@@ -433,6 +439,7 @@ const loginResponse = defineFrame(24, 'loggedIn', { requestId, token: ascii(255)
 export const serverFrames = {
   hello: serverHelloFrame,
   leader: leaderNoticeFrame,
+  readRoute: readRouteFrame,
   error: errorFrame,
   written: writeResponse,
   getResponse,
@@ -461,7 +468,7 @@ export const serverFrames = {
 export type ServerFrame = FrameValue<(typeof serverFrames)[keyof typeof serverFrames]>;
 
 /** The frames that belong to a connection or a stream. */
-const nonResponseKinds = ['hello', 'leader', 'pong', 'streamData', 'streamEnd'] as const;
+const nonResponseKinds = ['hello', 'leader', 'readRoute', 'pong', 'streamData', 'streamEnd'] as const;
 const nonResponseKindSet: ReadonlySet<string> = new Set(nonResponseKinds);
 
 /** The single response to a request. */

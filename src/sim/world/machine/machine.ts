@@ -348,6 +348,7 @@ export class Machine {
       entropy: process.entropy,
       disk: this.disk.attach(process),
       network: nodeNetwork,
+      eventLoopTimes: () => process.eventLoopTimes(plan.knobs.saturatedUntilMs),
       report: (event) => {
         eventLog.write(event);
         this.onEvent(event);

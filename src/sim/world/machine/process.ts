@@ -2,7 +2,7 @@
 // dead, and held while it is paused (SIGSTOP). Time passes during a pause, so it resumes to both expired
 // timers and pending messages, in either order.
 
-import type { Clock, Entropy, Logger, Millis, TimerHandle, NodeTimers } from '../../../base/env.js';
+import type { Clock, Entropy, EventLoopTimes, Logger, Millis, TimerHandle, NodeTimers } from '../../../base/env.js';
 import { Prng } from '../../../base/prng.js';
 import type { ScheduledEvent, Scheduler } from '../scheduler.js';
 
@@ -45,6 +45,7 @@ export class VirtualProcess {
   /** The period in which the monotonic clock is frozen. `totalFrozenUs` is the total of earlier freezes. */
   private clockFreeze: { readonly sinceUs: number; readonly untilUs: number } | undefined;
   private totalFrozenUs = 0;
+  private totalEventCostUs = 0;
   /** Events that came due during the pause, in order. */
   private deferredEvents: ScheduledEvent[] = [];
   private readonly scheduler: Scheduler;
@@ -120,6 +121,14 @@ export class VirtualProcess {
   /** Charges the CPU time of one event. */
   chargeEventCost(): void {
     if (this.eventCostUs > 0) this.busyUntilUs = this.localUs + this.eventCostUs;
+    this.totalEventCostUs += this.eventCostUs;
+  }
+
+  /** The loop counts as saturated until `saturatedUntilMs` of virtual time, without the events that this would take. */
+  eventLoopTimes(saturatedUntilMs = 0): EventLoopTimes {
+    const nowMs = this.localUs / 1000;
+    const activeMs = this.totalEventCostUs / 1000 + Math.min(nowMs, saturatedUntilMs);
+    return { activeMs, idleMs: nowMs - activeMs };
   }
 
   deferEvent(event: ScheduledEvent): void {

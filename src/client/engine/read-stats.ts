@@ -1,0 +1,102 @@
+// Tracks whether a node is up to date, and how fast it serves reads. A node that is catching up or has no leader takes
+// a while to reject a read that needs recent data. After such a rejection, these reads go to other nodes for some time.
+// The node can still serve stale reads.
+
+import type { EngineContext } from './context.js';
+import type { PendingRequest, SentRequest } from './pending-request.js';
+
+export class ReadStats {
+  /** How many `nearest` reads this node received recently. */
+  recentReadCount = 0;
+  /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
+  readLatencyMs = 0;
+  /**
+   * The number of samples in `readLatencyMs` since the node connected or its last trial (a few test reads, see
+   * `ReadRouter`) began.
+   */
+  sampleCount = 0;
+  /** The latest sample, without smoothing. */
+  lastSampleMs = 0;
+  lastLatencyTrialAtMs = -Infinity;
+  sampledAtMs = -Infinity;
+  private readonly context: EngineContext;
+  private laggingUntilMs = -Infinity;
+
+  constructor(context: EngineContext) {
+    this.context = context;
+  }
+
+  /** Resets the statistics after a reconnect. */
+  reset(): void {
+    this.laggingUntilMs = -Infinity;
+    this.readLatencyMs = 0;
+    this.sampleCount = 0;
+  }
+
+  /** Starts a trial: the next sample replaces the outdated average. */
+  beginLatencyTrial(nowMs: number): void {
+    this.lastLatencyTrialAtMs = nowMs;
+    this.sampleCount = 0;
+  }
+
+  /**
+   * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
+   * time.
+   */
+  recordLatency(request: SentRequest, nowMs: number): void {
+    if (request.sentAtMs < this.sampledAtMs || !isLatencySample(request)) return;
+    const tookMs = nowMs - request.sentAtMs;
+    this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
+    this.lastSampleMs = tookMs;
+    this.sampledAtMs = nowMs;
+  }
+
+  /** Records that the node served the request, or rejected it as temporarily unavailable. */
+  onResponse(request: PendingRequest, isRejected: boolean): void {
+    const { env, limits } = this.context;
+    if (isRejected && request.needsSeenRevision) this.laggingUntilMs = env.clock.nowMs() + limits.readDenialMs;
+    // Only a linearizable read proves that the node has caught up; reaching one `minRevision` does not.
+    else if (request.needsLatestState) this.laggingUntilMs = -Infinity;
+  }
+
+  canServe(request: PendingRequest, nowMs: number): boolean {
+    return !request.needsSeenRevision || this.laggingUntilMs <= nowMs;
+  }
+}
+
+/**
+ * Whether the request's duration depends only on the route to the node. The duration of a range depends on
+ * its size, and a read with `minRevision` may have to wait.
+ */
+export function isLatencySample({ request, needsLatestState }: PendingRequest): boolean {
+  return needsLatestState && request.kind === 'get' && request.minRevision === 0;
+}
+
+/**
+ * Latencies that differ by less than this time or this factor count as equal: they are sampled rarely, and
+ * are unreliable just after the client starts.
+ */
+const latencyToleranceMs = 10;
+const latencyToleranceFactor = 2;
+
+export function isSlower(latencyMs: number, thanMs: number): boolean {
+  return latencyMs > thanMs * latencyToleranceFactor && latencyMs > thanMs + latencyToleranceMs;
+}
+
+/** The part of a connection that `ReadRouter` uses. */
+export interface ReadCandidate {
+  readonly state: string;
+  readonly nodeId: string | undefined;
+  readonly formatLevelMax: number;
+  readonly assignedFollowerId: string | undefined;
+  readonly isSuspect: boolean;
+  readonly latencyMs: number;
+  readonly readStats: ReadStats;
+  probeLiveness(nowMs: number): void;
+  hasReceivedSince(sinceMs: number): boolean;
+  hasLatencySince(sinceMs: number): boolean;
+}
+
+export function isEligibleForRead(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
+  return node.state === 'ready' && !node.isSuspect && node.readStats.canServe(request, nowMs);
+}
