@@ -28,6 +28,7 @@ import { nativeOpening, requestsByCrowd, type CrowdRequests } from './crowd/requ
 import { alternately, comparisonRow } from './etcd-systems.js';
 import { machineName } from './machine.js';
 import { parseChoices } from './options.js';
+import { recordFigure } from './report/record.js';
 
 const { values } = parseArgs({
   options: {
@@ -136,6 +137,7 @@ async function measureMemory(name: string, { opening, waiting }: CrowdRequests):
   await cluster.settle();
   const [{ connected }, fullMiB] = [await cluster.run('report'), readMemoryMiB(node)];
   const eachKiB = (1_024 * (fullMiB - emptyMiB)) / connected;
+  recordFigure(`${name}: MiB`, [[fullMiB]]);
   console.log(`${name}: ${fullMiB.toFixed(0)} MiB with ${connected} clients, ${eachKiB.toFixed(0)} KiB for each`);
   await cluster.stop();
 }

@@ -8,6 +8,7 @@ import { alignColumns } from '../src/cli/terminal/output.js';
 import { startCommand, temporaryDirectory } from '../test/e2e/processes.js';
 import { until } from '../test/waiting.js';
 import { median } from './ratios.js';
+import { recordFigure } from './report/record.js';
 import { openEtcdLoad, startEtcdMembers, type Limits, type Load, type Measured } from './systems.js';
 
 const keysPerFill = 100;
@@ -119,7 +120,7 @@ export async function alternately<T, Result>(
   return results;
 }
 
-/** One row of a table: the median of each system, then the median ratio, the ratio of each round and the goal. */
+/** Records a figure, and returns its row: each system's median, the median ratio, each round's ratio and the goal. */
 export function comparisonRow<Result>(
   label: string,
   goal: string,
@@ -127,6 +128,7 @@ export function comparisonRow<Result>(
   pick: (result: Result) => number,
 ): string[] {
   const columns = results.map((ofSystem) => ofSystem.map(pick));
+  recordFigure(label, columns);
   const [ours = [], theirs] = columns;
   const ratios = theirs?.map((value, round) => (ours[round] ?? NaN) / value);
   const comparison = ratios && [median(ratios).toFixed(2), ratios.map((ratio) => ratio.toFixed(2)).join(' '), goal];

@@ -19,6 +19,7 @@ import { aWhile, waitTimeoutMs } from '../test/waiting.js';
 import { startDistantEtcd, startDistantKvorum } from './distant-systems.js';
 import { alternately, untilServing, type System } from './etcd-systems.js';
 import { median } from './ratios.js';
+import { recordFigure } from './report/record.js';
 
 const { values } = parseArgs({
   options: {
@@ -77,6 +78,7 @@ async function measureAt(roundTripMs: number): Promise<string[][]> {
   if (values.before !== undefined) systems.push(await startDistantKvorum('before', values.before, roundTripMs));
   if (!values['no-etcd']) systems.push(await startDistantEtcd(roundTripMs));
   const results = await alternately(systems, Number(values.kills), measurePauseMs);
+  recordFigure(`pause ms at a round trip of ${roundTripMs} ms`, results);
   return results.map((pausesMs, index) => {
     const statsMs = [median(pausesMs), Math.max(...pausesMs)];
     return [

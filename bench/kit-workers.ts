@@ -8,6 +8,7 @@ import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { median } from './kit-loads.js';
 import { startRedis } from './kit-peers.js';
 import type { WorkersRun, WorkersStats } from './kit-workers-client.js';
+import { recordFigure } from './report/record.js';
 
 type System = WorkersRun['system'];
 
@@ -48,6 +49,10 @@ export async function compareWorkerCounts(
     const runs: Record<System, WorkersStats[]> = { kvorum: [], BullMQ: [] };
     for (let round = 0; round < rounds; round++)
       for (const system of systems) runs[system].push(await measure(system, workers, phaseMs));
+    for (const [title, field] of columns) {
+      const samples = systems.map((system) => runs[system].map((run) => run[field]));
+      recordFigure(`workers ${workers}: ${title}`, samples);
+    }
     for (const system of systems) {
       const figures = columns.map(([, field, digits]) => median(runs[system].map((run) => run[field])).toFixed(digits));
       const ratios = runs[system].map((run, at) => (runs.kvorum[at]?.flowPerSecond ?? NaN) / run.flowPerSecond);

@@ -1,6 +1,7 @@
 // The steps of the benchmark of a large store, and how one step is measured.
 
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { measureMemory, readCpuTimes, type NodeProcess } from '../src/cli/bench/processes.js';
 import { startProgram, type RunningCommand } from '../test/e2e/processes.js';
@@ -118,10 +119,11 @@ async function fill(run: Run): Promise<StepResult> {
   return { ...requireAllKeys(run, result), diskMiB: diskMiB(oldestMember.dataDirectory) };
 }
 
-/** Some hosts evict idle file pages, and the rates would then depend on how long each system took to fill. */
+/** Some hosts evict idle file pages, and the figures would then depend on how long each system took to fill. */
 function warmPageCache({ cluster }: Run): void {
-  const directories = cluster.members.map(({ dataDirectory }) => dataDirectory);
-  spawnSync('find', [...directories, '-type', 'f', '-exec', 'cat', '{}', '+'], { stdio: 'ignore' });
+  const paths = [...cluster.members.map(({ dataDirectory }) => dataDirectory), cluster.backupFile].filter(existsSync);
+  if (paths.length === 0) return;
+  spawnSync('find', [...paths, '-type', 'f', '-exec', 'cat', '{}', '+'], { stdio: 'ignore' });
 }
 
 function measureRate(run: Run, op: 'put' | 'get' | 'page'): Promise<StepResult> {
@@ -145,11 +147,13 @@ function deletePrefix(run: Run, prefix: string): Promise<StepResult> {
 }
 
 async function backUp(run: Run): Promise<StepResult> {
+  warmPageCache(run);
   const result = await measure(run, () => run.cluster.saveBackup(), startWriter(run));
   return { ...result, diskMiB: diskMiB(run.cluster.backupFile) };
 }
 
 async function restartFollower(run: Run): Promise<StepResult> {
+  warmPageCache(run);
   const follower = await run.cluster.findFollower();
   await run.cluster.kill(follower);
   return measure(run, () => run.cluster.start(follower), startWriter(run));
@@ -157,6 +161,7 @@ async function restartFollower(run: Run): Promise<StepResult> {
 
 async function replaceFollower(run: Run, writerOp: 'steady' | 'put'): Promise<StepResult> {
   await sleep(membershipPauseMs);
+  warmPageCache(run);
   const follower = await run.cluster.findFollower();
   await run.cluster.destroy([follower]);
   return measure(run, () => run.cluster.replace(follower), startWriter(run, writerOp));
@@ -164,6 +169,7 @@ async function replaceFollower(run: Run, writerOp: 'steady' | 'put'): Promise<St
 
 async function restore(run: Run): Promise<StepResult> {
   await run.cluster.destroy(run.cluster.members);
+  warmPageCache(run);
   return measure(run, () => run.cluster.restore());
 }
 

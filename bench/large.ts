@@ -19,6 +19,8 @@
 //   restore          restore one member from the backup
 //   count-restored   count its keys
 //
+// The backup, the restart, the replacements and the restore also begin with a warm page cache.
+//
 // Each step prints a line of JSON. "writer" is what a client that puts 200 keys a second saw meanwhile. CPU time is
 // the sum over the members. Memory is the peak anonymous RSS of the largest member and of the largest command,
 // sampled ten times a second. The last table has the medians over the rounds, and kvorum's figures divided by etcd's.
@@ -39,6 +41,7 @@ import { steps, type StepResult } from './large-steps.js';
 import { machineName } from './machine.js';
 import { parseChoices } from './options.js';
 import { median } from './ratios.js';
+import { recordFigure } from './report/record.js';
 import { etcdScript } from './systems.js';
 
 const { values } = parseArgs({
@@ -129,6 +132,7 @@ function printTable(roundsBySystem: readonly Round[][]): void {
         rounds.map((round) => round.get(step)).map((result) => (result && pick(result)) ?? NaN),
       );
       if (!columns.flat().some((value) => value > 0)) continue;
+      recordFigure(`${step}: ${figure}`, columns);
       const [ours = [], theirs] = columns;
       const ratios = theirs?.map((value, round) => (ours[round] ?? NaN) / value);
       const comparison = ratios && [formatMedian(ratios), ratios.map((ratio) => formatMedian([ratio])).join(' ')];

@@ -12,7 +12,7 @@
 //   delete       one request that deletes all small keys
 //
 // The three nodes share one core, and the two clients another. --build measures the nodes and the client of another
-// built tree. It needs Linux, two cores and `taskset`.
+// built tree. It needs Linux, two cores and `taskset`. It exits with 1 if the quiet service loses a request or its lock.
 
 import { resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -25,6 +25,7 @@ import { waitTimeoutMs } from '../test/waiting.js';
 import { hasExited, KvorumCluster, outputOf } from './managed-cluster.js';
 import { machineName, pinToCore } from './machine.js';
 import { parseChoices } from './options.js';
+import { recordFigure } from './report/record.js';
 
 const { values } = parseArgs({ options: { workloads: { type: 'string' }, build: { type: 'string', default: '.' } } });
 const workloads = ['idle', 'small-puts', 'large-puts', 'listings', 'delete'];
@@ -33,9 +34,12 @@ if (chosen.has('listings') || chosen.has('delete')) chosen.add('small-puts');
 const libraryUrl = pathToFileURL(resolve(values.build, 'dist/client/index.js')).href;
 const clientPath = fileURLToPath(new URL('./neighbour-client.ts', import.meta.url));
 
+function percentile(latenciesMs: readonly number[], share: number): number {
+  return latenciesMs.toSorted((a, b) => a - b)[Math.floor(latenciesMs.length * share)] ?? NaN;
+}
+
 function formatLatencies(latenciesMs: readonly number[]): string {
-  const sorted = latenciesMs.toSorted((a, b) => a - b);
-  return [0.5, 0.99].map((share) => sorted[Math.floor(sorted.length * share)]?.toFixed(1)).join(' / ');
+  return [0.5, 0.99].map((share) => percentile(latenciesMs, share).toFixed(1)).join(' / ');
 }
 
 async function measure(kv: library.KvorumClient, endpoints: readonly string[], workload: string): Promise<string> {
@@ -58,6 +62,8 @@ async function measure(kv: library.KvorumClient, endpoints: readonly string[], w
   }
   const [putMs, getMs] = [await Promise.all(puts), await Promise.all(gets)];
   const term = Math.max(...(await kv.status()).nodes.map((node) => node.term ?? 0));
+  if (failedCount > 0 || lock.signal.aborted) process.exitCode = 1;
+  else recordFigure(`${workload}: put p99 ms`, [[percentile(putMs, 0.99)]]);
   return (
     `${workload}: put ${formatLatencies(putMs)} ms, get ${formatLatencies(getMs)} ms (p50 / p99), ` +
     `${failedCount} failed, lock ${lock.signal.aborted ? 'LOST' : 'kept'}, term ${term}; ` +

@@ -28,6 +28,7 @@ import { cleanUpAll } from '../test/e2e/processes.js';
 import { machineName } from './machine.js';
 import { drawRatios } from './plot.js';
 import { rowName, rowOf, type Pair, type Row } from './ratios.js';
+import { recordFigure } from './report/record.js';
 import { startEtcdOfNode, startNats, startRedis } from './node-clients.js';
 import { runUndisturbed, startEtcd, startKvorum, type Stats, type System } from './systems.js';
 import { dataSets, plainDataSets, quickDataSets, type DataSet } from './workloads.js';
@@ -139,6 +140,8 @@ async function measureAll(kvorum: System, peer: System): Promise<Row[]> {
         });
       }
       const row = rowOf(workload, keys, pairs);
+      const rates = (['kvorum', 'peer'] as const).map((side) => pairs.map((pair) => pair[side].operationsPerSecond));
+      recordFigure(`${rowName(row)}: requests/s`, rates);
       console.error(`${rowName(row)}: ${row.rateRatios.join(', ')}`);
       rows.push(row);
     }

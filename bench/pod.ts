@@ -27,6 +27,7 @@ import { createCgroup } from './cgroups.js';
 import { readTerm, servesReads } from './etcd-systems.js';
 import { outputOf } from './managed-cluster.js';
 import { parseChoices } from './options.js';
+import { recordFigure } from './report/record.js';
 import { etcdScript } from './systems.js';
 
 const { values } = parseArgs({
@@ -96,7 +97,7 @@ function startLoad(op: string, ...flags: string[]): RunningCommand {
   return startProgram(etcdScript, ['large', ...common, ...flags], { keepsInput: true });
 }
 
-const resultOf = async (load: RunningCommand): Promise<{ keys?: number }> =>
+const resultOf = async (load: RunningCommand): Promise<{ keys?: number; perSecond?: number }> =>
   JSON.parse(await outputOf(load, 3_600_000)) as object;
 
 async function measure(build: string, nodes: readonly RunningCommand[]): Promise<void> {
@@ -117,6 +118,7 @@ async function measure(build: string, nodes: readonly RunningCommand[]): Promise
       memoryMiB: Math.max(...readStats('status', 'RssAnon')) >> 10,
     };
     writer?.child.stdin?.end();
+    recordFigure(`${step}: requests/s`, [[result.perSecond ?? NaN]]);
     console.log(
       JSON.stringify({
         build,
