@@ -9,6 +9,8 @@
 // Every run starts three new servers and a new client process, and the systems alternate. The ratio is the
 // median over the rounds of kvorum's result divided by etcd's. --build measures the nodes of another built
 // tree. For etcd, run `bench/etcd/etcd.sh install` first.
+//
+// On two cores, NODE_OPTIONS=--v8-pool-size=1 shortens the slowest of the first requests, but lowers the rate.
 
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';

@@ -1,5 +1,5 @@
 // The environment variables that keep a node's memory level. glibc and V8 read them only when the process starts, so
-// they are set by whatever starts it: bin/restart.js or a local cluster. See docs/operations/capacity.md.
+// they are set by whatever starts it: bin/restart.js or a local cluster. See server/resources/README.md.
 
 import { totalmem } from 'node:os';
 

@@ -139,6 +139,8 @@ podMonitor:
   # With access control but no certificate: a secret whose key `token` holds an access token.
   tokenSecret: ''
 
+# These suit a light load. For 100 clients or more, take the cores and the memory from the table at the top of
+# docs/operations/capacity.md.
 resources:
   requests:
     cpu: 500m

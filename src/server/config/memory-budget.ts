@@ -70,7 +70,7 @@ export function splitMemoryBudget(options: MemoryOptions, limitBytes = Infinity)
 
 /**
  * The default of `limits.bufferedBytesMax` in a process whose memory is limited to `limitBytes`. It is half of the
- * spare memory, because the accounts that draw on the setting can hold twice as much (docs/operations/capacity.md).
+ * spare memory, because the accounts that draw on the setting can hold twice as much (server/resources/README.md).
  */
 export function defaultBufferedBytesMax(budgetBytes: number, limitBytes: number): number {
   const setting = nodeSettings.limits.bufferedBytesMax;

@@ -3,7 +3,7 @@
 // The heap grows by a fixed factor between full garbage collections. By default V8 chooses a heap limit of 1.1 to 4
 // times the live size, based on the allocation rate. It counts buffers against that limit but not in the rate. With
 // that default, a workload of large values causes a full collection every few requests, costing a third of all CPU
-// time, and a workload of small values uses more memory than needed. See docs/operations/capacity.md.
+// time, and a workload of small values uses more memory than needed. See server/resources/README.md.
 
 import { setFlagsFromString } from 'node:v8';
 
