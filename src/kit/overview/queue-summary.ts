@@ -5,6 +5,7 @@ import { TaskAdmin } from '../task/admin.js';
 import { TaskKeys, timedKey } from '../task/layout.js';
 import { parseSchedule } from '../task/records.js';
 import { measureLongestWait } from './ready-age.js';
+import { findReadyWaiters, noReadyWaiters } from './ready-waiters.js';
 import type { KitSummary, TruncatedFigure } from './types.js';
 import { measureKeyWaits } from './waiting-age.js';
 
@@ -25,16 +26,17 @@ export async function summarizeQueue(
   const admin = new TaskAdmin(kv, prefix);
   const layout = new TaskKeys(prefix);
   const examinedMax = Math.ceil(scannedMax / scannedKeysPerExaminedTask);
-  const [{ counts, stuck }, blocked, { isPaused }, overdue, overdueTasks] = await Promise.all([
+  const [{ counts, stuck }, blocked, { isPaused, running: runningMax }, overdue, overdueTasks] = await Promise.all([
     admin.countsBounded(scannedMax),
     admin.countBlocked(examinedMax),
     admin.limits(),
     countOverdueSchedules(kv, layout, nowMs - overdueAfterMs, examinedMax),
     kv.count({ start: layout.delayed, end: timedKey(layout.delayed, nowMs - overdueAfterMs) }),
   ]);
+  const readyWaiters = runningMax === undefined ? noReadyWaiters : await findReadyWaiters(kv, layout, scannedMax);
   const [oldest, keyWaits] = await Promise.all([
-    measureLongestWait(kv, layout, counts, nowMs),
-    measureKeyWaits(kv, layout, nowMs, scannedMax),
+    measureLongestWait(kv, layout, counts, readyWaiters, nowMs),
+    measureKeyWaits(kv, layout, readyWaiters, nowMs, scannedMax),
   ]);
   const scans: [TruncatedFigure, { readonly isTruncated: boolean }][] = [
     ['stuck', stuck],
@@ -47,8 +49,8 @@ export async function summarizeQueue(
   return {
     kind: 'queue',
     prefix,
-    // The two numbers are read at different revisions.
-    ready: Math.max(0, counts.ready - stuck.ready),
+    // These numbers are read at different revisions.
+    ready: Math.max(0, counts.ready - stuck.ready - readyWaiters.count),
     running: Math.max(0, counts.running - stuck.running),
     delayed: Math.max(0, counts.delayed - stuck.delayed),
     overdueTasks: Math.min(overdueTasks, Math.max(0, counts.delayed - stuck.delayed)),
@@ -56,7 +58,7 @@ export async function summarizeQueue(
     dead: counts.dead,
     blocked: blocked.count,
     oldestReadyAgeMs: oldest.ageMs,
-    waiting: counts.waiting,
+    waiting: counts.waiting + readyWaiters.count,
     oldestWaitingAgeMs: keyWaits.all.ageMs,
     busyKeyAgeMs: keyWaits.busy.ageMs,
     overdueSchedules: overdue.count,

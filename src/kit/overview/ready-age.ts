@@ -8,6 +8,7 @@ import { hasNeverRun } from '../task/first-run.js';
 import { parseTimedKey, queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/layout.js';
 import { parseQueueEntry, parseTaskRecord } from '../task/records.js';
 import type { TaskCounts } from '../task/types.js';
+import type { ReadyWaiters } from './ready-waiters.js';
 
 export interface MeasuredAge {
   readonly ageMs: number;
@@ -28,10 +29,11 @@ export async function measureLongestWait(
   kv: Kvorum,
   layout: TaskKeys,
   counts: TaskCounts,
+  readyWaiters: ReadyWaiters,
   nowMs: number,
 ): Promise<MeasuredAge> {
   const readFirst = (prefix: string): Promise<Entry[]> => kv.range({ prefix, limit: 1, keysOnly: true }).all();
-  const ages = counts.ready > 0 ? [await measureOldestReadyAge(kv, layout, nowMs)] : [];
+  const ages = counts.ready > 0 ? [await measureOldestReadyAge(kv, layout, readyWaiters, nowMs)] : [];
   const [next] = counts.delayed > 0 ? await readFirst(layout.delayed) : [];
   if (next !== undefined)
     ages.push({ ageMs: Math.floor(nowMs - parseTimedKey(layout.delayed, next.keyText).timeMs), isTruncated: false });
@@ -43,9 +45,16 @@ export async function measureLongestWait(
   };
 }
 
-async function measureOldestReadyAge(kv: Kvorum, layout: TaskKeys, nowMs: number): Promise<MeasuredAge> {
-  const readHead = (_: unknown, index: number): Promise<Entry[]> =>
-    kv.range({ prefix: layout.partitionPrefix(index), limit: 1 }).all();
+async function measureOldestReadyAge(
+  kv: Kvorum,
+  layout: TaskKeys,
+  { lastLeadingKeyByPartition }: ReadyWaiters,
+  nowMs: number,
+): Promise<MeasuredAge> {
+  const readHead = (_: unknown, index: number): Promise<Entry[]> => {
+    const prefix = layout.partitionPrefix(index);
+    return kv.range({ prefix, after: lastLeadingKeyByPartition.get(prefix), limit: 1 }).all();
+  };
   const heads = (await Promise.all(Array.from({ length: queuePartitionCount }, readHead))).flat();
   return measureOldestEntry(kv, layout, heads, nowMs);
 }

@@ -9,6 +9,7 @@ import type { TaskQueueEntry } from '../task/records.js';
 import { locateAdmittedTask, type ScanBudget, type TaskLocation, type TaskReader } from '../task/locate.js';
 import { KeyHolders } from '../task/key-holders.js';
 import { measureOldestEntry, type MeasuredAge } from './ready-age.js';
+import type { ReadyWaiters } from './ready-waiters.js';
 
 const pageSize = 16;
 /** Examining an ordering key takes several reads, so far fewer are examined than keys are scanned. */
@@ -17,11 +18,14 @@ const scannedKeysPerOrderingKey = 50;
 export async function measureKeyWaits(
   kv: Kvorum,
   layout: TaskKeys,
+  readyWaiters: ReadyWaiters,
   nowMs: number,
   scannedMax: number,
 ): Promise<{ all: MeasuredAge; busy: MeasuredAge }> {
   const keysMax = Math.ceil(scannedMax / scannedKeysPerOrderingKey);
   const waitersByKey = await readFirstWaiters(kv, layout, keysMax);
+  for (const [key, entry] of readyWaiters.firstByOrderingKey)
+    if (waitersByKey.size <= keysMax && !waitersByKey.has(key)) waitersByKey.set(key, entry);
   const isCutShort = waitersByKey.size > keysMax;
   // Many keys with sleeping holders must not hide a busy one.
   if (isCutShort) await addWaitersOfRunningTasks(kv, layout, keysMax, waitersByKey);

@@ -9,6 +9,7 @@ import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../
 import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
 import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../src/kit/overview/discovery.js';
+import { noReadyWaiters } from '../../../src/kit/overview/ready-waiters.js';
 import { measureKeyWaits } from '../../../src/kit/overview/waiting-age.js';
 import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
@@ -122,10 +123,29 @@ test('tasks that wait for a key have a count and an age, and a second age while 
     /^kvorum_kit_waiting\{.*\} 4$[^]*^kvorum_kit_oldest_waiting_age_seconds\{.*\} 3\d\b[^]*^kvorum_kit_busy_key_age_seconds\{.*\} 1\d\b/m,
   );
   // The limit covers only the first keys, whose holders sleep.
-  const { busy } = await measureKeyWaits(kv, new TaskKeys('jobs/'), kv.clock.wallMs(), 50);
+  const { busy } = await measureKeyWaits(kv, new TaskKeys('jobs/'), noReadyWaiters, kv.clock.wallMs(), 50);
   expect(busy).toEqual({ ageMs: about(15_000), isTruncated: true });
   await worker.close({ graceMs: 0 });
   expect(await summaryOf('jobs/')).toMatchObject({ ...figures, ready: 1 });
+});
+
+test('at the running limit, the tasks behind an ordering key count as waiting', async () => {
+  const jobs = open('jobs/');
+  await jobs.limit({ running: 1 });
+  const worker = jobs.work(never, { parallel: 2 });
+  await reach(await jobs.start('x', { key: 'held' }), 'running');
+  for (const input of 'abc') await jobs.start(input, { key: 'held' });
+  await http.cluster.advance(20_000);
+  await jobs.start('x', { key: 'free' });
+  const ageMs: unknown = expect.closeTo(20_000, -4);
+  expect(await summaryOf('jobs/')).toMatchObject({
+    ready: 1,
+    oldestReadyAgeMs: expect.closeTo(0, -4),
+    waiting: 3,
+    oldestWaitingAgeMs: ageMs,
+    busyKeyAgeMs: ageMs,
+  });
+  await worker.close({ graceMs: 0 });
 });
 
 test('tasks that are due, or whose worker has died, age while no worker runs', async () => {
