@@ -14,6 +14,8 @@ export interface WorkerRegistration {
   readonly format: number;
   readonly code: number;
   readonly keepMs: number;
+  /** It can watch for restored keys, and reacts to `rescanKey`. Workers up to 0.6.0 do neither. */
+  readonly detectsRestores?: boolean | undefined;
   /** It finishes its tasks and claims no more. */
   readonly isClosing?: boolean | undefined;
 }
@@ -99,6 +101,11 @@ export class QueueWorkers {
    */
   get runsTimers(): boolean {
     return this.#all.find((worker) => !isLegacyWorker(worker))?.id === this.ownId;
+  }
+
+  /** Whether this worker watches for restored keys, and is the first to look for orphans. */
+  get leadsRecovery(): boolean {
+    return this.#all.find(({ registration }) => registration?.detectsRestores === true)?.id === this.ownId;
   }
 
   get hasLegacyWorker(): boolean {

@@ -217,6 +217,7 @@ export class WorkerSession {
       format: taskFormatVersion,
       code: codeVersion,
       keepMs,
+      detectsRestores: true,
       isClosing: isClosing || undefined,
     };
     const options = {
@@ -391,7 +392,7 @@ export class WorkerSession {
     if (!this.#workers.isRegistered) return this.end(leaseLostError());
     this.#hasSeenWorkers = true;
     this.#readyQueue.onWorkersChanged();
-    this.#restoreDetector.setActive(this.#workers.runsTimers);
+    this.#restoreDetector.setActive(this.#workers.leadsRecovery);
     for (const name of ['claim', 'delayed', 'schedules', 'sweep'] as const) this.#wakeups[name].notify();
     if (!wasFirst) for (const name of ['histories', 'abandoned', 'rewind'] as const) this.#wakeups[name].notify();
     if (isSnapshot || registrations.some(({ entry }) => entry === undefined)) this.#requestRecovery();
@@ -428,11 +429,11 @@ export class WorkerSession {
   /** Two workers read the claims. If one of them leaves before it has done so, that requests another recovery. */
   async #recoverOrphans(): Promise<number | undefined> {
     const { queue, reportError } = this.#host;
-    const { runsTimers, isNewest } = this.#workers;
+    const { leadsRecovery, isNewest } = this.#workers;
     const sinceMs = this.#needsRecoverySinceMs;
-    if (sinceMs === undefined || !(runsTimers || isNewest)) return (this.#needsRecoverySinceMs = undefined);
+    if (sinceMs === undefined || !(leadsRecovery || isNewest)) return (this.#needsRecoverySinceMs = undefined);
     const waitMs =
-      Math.max(this.#recoverAtMs, sinceMs + (runsTimers ? 0 : secondRecoveryDelayMs)) - queue.kv.clock.nowMs();
+      Math.max(this.#recoverAtMs, sinceMs + (leadsRecovery ? 0 : secondRecoveryDelayMs)) - queue.kv.clock.nowMs();
     if (waitMs > 0) return waitMs;
     this.#needsRecoverySinceMs = undefined;
     await requeueOrphans(queue, reportError).catch((error: unknown) => {
