@@ -17,7 +17,7 @@ import { firstFinishedStepAfterUndone, hasFinishedWork } from './journal.js';
 import { TaskKeys, parseTimedKey, taskStates, timedKey } from './layout.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from './limits.js';
 import { locateTask, findLocation, type LocatedTask, type TaskLocation } from './locate.js';
-import { buildMoveToDelayed, buildMoveToReady, buildReturnToReady } from './moves.js';
+import { buildMoveToDelayed, buildReturnToReady } from './moves.js';
 import { encodeStoredRecord, parseHistoryEntry, parseTaskRecord, type HistoryEntry } from './records.js';
 import { prepareMessage, send } from './send.js';
 import { checkTime } from './settings.js';
@@ -222,7 +222,7 @@ export class TaskAdmin {
       if (location.state !== 'delayed') return true;
       // Without `declinedBy`, every worker replays its handler again.
       const queueEntry = { ...location.queueEntry, declinedBy: undefined };
-      const success = [{ delete: location.key }, ...buildReturnToReady(this.#layout, queueEntry)];
+      const success = [{ delete: location.key }, ...buildReturnToReady(this.#layout, queueEntry, this.#kv.clock)];
       return { compare: [], success, isLast: true };
     };
     return commitStateChange(this.#kv, this.#layout, id, plan, ({ record }) => record.header.outcome !== 'discarded');
@@ -246,7 +246,7 @@ export class TaskAdmin {
       { delete: location.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
       { put: layout.recordPrefix + id, value: encodeStoredRecord(header, record.payload) },
-      buildMoveToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }),
+      ...buildReturnToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }, this.#kv.clock),
     ];
     return { compare: [], success, isLast: true };
   }

@@ -143,7 +143,7 @@ async function cancelTask(
     // Only a worker can undo the steps.
     const makeReady =
       location.state === 'delayed'
-        ? [{ delete: location.key }, ...buildReturnToReady(layout, location.queueEntry)]
+        ? [{ delete: location.key }, ...buildReturnToReady(layout, location.queueEntry, kv.clock)]
         : [];
     return { compare: [], success: [request, ...makeReady], isLast: true };
   };

@@ -56,7 +56,7 @@ export function buildStoreOutcomeStep(
 
 /** The compare fails if the parent has suspended again, or has stopped waiting, since the read. */
 export async function planReportToParent(
-  kv: Pick<Kvorum, 'get'>,
+  kv: Pick<Kvorum, 'get' | 'clock'>,
   parent: ParentLink,
   childId: string,
   outcome: StoredRecord<StoredOutcome>,
@@ -76,7 +76,7 @@ export async function planReportToParent(
       { key: mailbox.openChildrenKey, value: '1' },
       { key, value: queueEntryJson },
     ],
-    success: [{ delete: key }, ...buildReturnToReady(layout, JSON.parse(queueEntryJson) as TaskQueueEntry)],
+    success: [{ delete: key }, ...buildReturnToReady(layout, JSON.parse(queueEntryJson) as TaskQueueEntry, kv.clock)],
   };
   return {
     compare: [{ key: mailbox.parentWakeKey, modRevision: entry.modRevision }],

@@ -20,7 +20,7 @@ export function buildClaimStep(
   { key, queueEntry }: ClaimableTask,
   queuedBehind: readonly ClaimableTask[],
 ): Step {
-  const { layout } = queue;
+  const { kv, layout } = queue;
   const isQueued = { key, exists: true };
   const claim = [
     { get: layout.recordPrefix + queueEntry.id },
@@ -40,7 +40,10 @@ export function buildClaimStep(
   const counter = layout.orderingKeyPrefix + queueEntry.key;
   const waiters = layout.orderingKeyWaitersPrefix(queueEntry.key);
   const toWaiters = (entries: readonly ClaimableTask[]): Step[] =>
-    entries.flatMap((entry) => [{ delete: entry.key }, ...buildLocatedAppend(layout, waiters, entry.queueEntry)]);
+    entries.flatMap((entry) => [
+      { delete: entry.key },
+      ...buildLocatedAppend(layout, waiters, entry.queueEntry, kv.clock),
+    ]);
   const count = queuedBehind.length + 1;
   const areQueued = [isQueued, ...queuedBehind.map((entry) => ({ key: entry.key, exists: true }))];
   const park = [...toWaiters([{ key, queueEntry }, ...queuedBehind]), { increment: counter, by: count }];
@@ -96,6 +99,7 @@ function toClaimedQueueEntry(queueEntry: TaskQueueEntry, ownCodeVersion: number)
     attempt: (queueEntry.attempt ?? 0) + 1,
     holdsKey: queueEntry.key === undefined ? undefined : true,
     hasLocator: undefined,
+    queuedMs: undefined,
     code: isUnclaimed(queueEntry) ? ownCodeVersion : queueEntry.code,
   };
 }

@@ -29,7 +29,6 @@ import {
   releaseIfNoWaiters,
   buildMoveToDelayed,
   buildMoveToEnd,
-  buildMoveToReady,
   buildReturnToReady,
   type OrderingKeyRelease,
   type TaskTransition,
@@ -427,12 +426,13 @@ export class Claim {
 
   /** Returns the task to the ready queue without counting the attempt. */
   async requeue(): Promise<void> {
-    await this.#commitLeave(buildReturnToReady(this.#queue.layout, this.#nextQueueEntry(false)), false);
+    const { kv, layout } = this.#queue;
+    await this.#commitLeave(buildReturnToReady(layout, this.#nextQueueEntry(false), kv.clock), false);
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
   async #retryAfterError(queueEntry: TaskQueueEntry, error: TaskFailure, delayMs: number | undefined): Promise<void> {
-    const { layout, clusterClock } = this.#queue;
+    const { kv, layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const sinceMs = clusterClock.wallMs();
     const relativeDelay = { sinceMs, untilMs: sinceMs + 1 + (delayMs ?? 0) };
@@ -440,7 +440,7 @@ export class Claim {
       delayMs === undefined
         ? [
             { put: layout.recordPrefix + queueEntry.id, value: encodeStoredRecord(header, payload) },
-            buildMoveToReady(layout, queueEntry),
+            ...buildReturnToReady(layout, queueEntry, kv.clock),
           ]
         : buildMoveToDelayed(
             layout,

@@ -7,7 +7,7 @@
 //   run/<id>             claimed
 //   dead/<id>            dead letter
 //   x/<time><id>         ended; deleted with the record after `keepMs`
-//   loc/<id>             a hint: written when a task becomes ready or waiting without a write of its record
+//   loc/<id>             a hint: the time at which a task that had been started before became ready or waiting
 //   j/<id>\0<n>          the journal of a saga
 //   h/<id>\0<tag>/<n>    its history: the steps as they were when it became a dead letter
 //   m/<id>\0<time>/…     its mailbox (`mailbox.ts`)

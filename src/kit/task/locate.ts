@@ -3,11 +3,12 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, RangeOptions } from '../../client/index.js';
 import { summarizeError } from '../common/errors.js';
-import { extractStamp, stampRevision } from '../common/stamps.js';
+import { tryParseRecord } from '../common/json-record.js';
 import { parseTraceContext } from '../common/trace-context.js';
 import { unwrapEnvelope } from './envelope.js';
 import { hasNeverRun } from './first-run.js';
-import { prefixRangeEnd, firstStampOfRevision, timedKey, type TaskKeys } from './layout.js';
+import { firstStampOfRevision, timedKey, type TaskKeys } from './layout.js';
+import { interleave, searchByTime } from './queue-search.js';
 import {
   parseTaskRecord,
   parseQueueEntry,
@@ -16,9 +17,6 @@ import {
   type TaskQueueEntry,
 } from './records.js';
 import type { TaskStatus } from './types.js';
-
-/** A task is found by a scan if the tasks before it stem from more restores than this. */
-const restoresMax = 8;
 
 export type TaskReader = Pick<Kvorum, 'get' | 'getWithRevision' | 'range'>;
 
@@ -61,7 +59,7 @@ export async function* scanWithinBudget(
 
 /** Reads the record and the task's location at one revision. Returns `undefined` for an unknown id. */
 export function locateTask(kv: TaskReader, layout: TaskKeys, id: string): Promise<LocatedTask | undefined> {
-  return searchTask(kv, layout, id, ({ start, end }, revision) => kv.range({ start, end, revision }), true);
+  return searchTask(kv, layout, id);
 }
 
 /**
@@ -74,25 +72,15 @@ export function locateAdmittedTask(
   id: string,
   budget: ScanBudget,
 ): Promise<LocatedTask | undefined> {
-  const scan: SpanScanner = ({ state, start, end }, revision) =>
-    state === 'waiting' ? [] : scanWithinBudget(kv, { start, end, revision }, budget);
-  return searchTask(kv, layout, id, scan, false);
+  return searchTask(kv, layout, id, budget);
 }
 
-interface Span {
-  readonly state: TaskLocation['state'];
-  readonly start: string;
-  readonly end: string;
-}
-
-type SpanScanner = (span: Span, revision: number) => AsyncIterable<Entry> | Iterable<Entry>;
-
+/** With a budget, it does not search the tasks that wait for an ordering key. */
 async function searchTask(
   kv: TaskReader,
   layout: TaskKeys,
   id: string,
-  scan: SpanScanner,
-  isScanComplete: boolean,
+  budget?: ScanBudget,
 ): Promise<LocatedTask | undefined> {
   const { entry, revision } = await kv.getWithRevision(layout.recordPrefix + id);
   if (entry === undefined) return undefined;
@@ -108,69 +96,77 @@ async function searchTask(
     const held = await kv.get(name, { revision });
     if (held !== undefined) return { ...found, location: await findLocation(kv, layout, state, held) };
   }
-  for await (const span of spansToSearch(kv, layout, { id, key }, found)) {
-    for await (const held of scan(span, revision)) {
-      if (parseQueueEntry(held).id === id)
-        return { ...found, location: await findLocation(kv, layout, span.state, held) };
-    }
+  const prefixes = [layout.partitionPrefixFor({ id, key })];
+  if (key !== undefined && budget === undefined) prefixes.unshift(layout.orderingKeyWaitersPrefix(key));
+  for await (const page of readLikelyPages(kv, layout, { ...found, id }, prefixes, budget)) {
+    const held = page.find((candidate) => tryParseQueueEntry(candidate)?.id === id);
+    if (held === undefined) continue;
+    const state = held.keyText.startsWith(layout.ready) ? 'ready' : 'waiting';
+    return { ...found, location: await findLocation(kv, layout, state, held) };
   }
-  if (!isScanComplete) return undefined;
+  if (budget !== undefined) return undefined;
   const message = `task ${layout.prefix}${id} has a record but is in no queue; keys below its prefix were deleted or only partly copied`;
   throw new KvorumError('INVALID_VALUE', message, { details: { key: entry.keyText } });
 }
 
 /**
- * The key ranges in which to search for a ready or waiting task, most likely first. Such a task's key does
- * not contain its id, but the revision that wrote the key, which also wrote the task's record or its locator.
+ * Reads the entries below `prefixes`, beginning where a task most likely is. Its key does not contain its id, but the
+ * revision that wrote the key, which also wrote the task's record or its locator.
  */
-async function* spansToSearch(
+async function* readLikelyPages(
   kv: TaskReader,
   layout: TaskKeys,
-  task: Pick<TaskQueueEntry, 'id' | 'key'>,
-  { recordRevision, revision }: Pick<LocatedTask, 'recordRevision' | 'revision'>,
-): AsyncGenerator<Span> {
-  const partition = layout.partitionPrefixFor(task);
-  const waiters = task.key === undefined ? undefined : layout.orderingKeyWaitersPrefix(task.key);
-  const written = spanOfRevision('ready', partition, recordRevision);
-  yield written;
-  const locator = await kv.get(layout.locatorPrefix + task.id, { revision });
-  const movedRevision = Math.max(recordRevision, locator?.modRevision ?? 0);
-  if (movedRevision > recordRevision) {
-    if (waiters !== undefined) yield spanOfRevision('waiting', waiters, movedRevision);
-    yield spanOfRevision('ready', partition, movedRevision);
-  }
-  yield* spansAfterRestore(kv, 'ready', partition, movedRevision, revision);
-  if (waiters !== undefined) yield* spansAfterRestore(kv, 'waiting', waiters, movedRevision, revision);
-  // An earlier release has moved the task, or its keys were copied one by one.
-  if (waiters !== undefined) yield { state: 'waiting', start: waiters, end: prefixRangeEnd(waiters) };
-  yield { state: 'ready', start: written.end, end: prefixRangeEnd(partition) };
-  yield { state: 'ready', start: partition, end: written.start };
+  { id, record, recordRevision, revision }: Omit<LocatedTask, 'location'> & { readonly id: string },
+  prefixes: readonly string[],
+  budget: ScanBudget = { keysLeft: Infinity },
+): AsyncGenerator<Entry[]> {
+  const read = async (range: RangeOptions): Promise<Entry[]> => {
+    const page: Entry[] = [];
+    for await (const entry of scanWithinBudget(kv, { ...range, revision }, budget)) page.push(entry);
+    return page;
+  };
+  yield read(rangeOfRevision(layout.partitionPrefixFor({ id, key: record.header.key }), recordRevision));
+  const locator = await kv.get(layout.locatorPrefix + id, { revision });
+  if (locator !== undefined && locator.modRevision > recordRevision)
+    for (const prefix of prefixes) yield read(rangeOfRevision(prefix, locator.modRevision));
+  // The task's keys have been copied and have new revisions, or an earlier release has moved it.
+  const queuedMs = Number(locator?.text()) || estimateQueuedMs(record.header);
+  const readQueuedMs = (entries: readonly Entry[]): Promise<number> =>
+    readMedianQueuedMs(kv, layout, entries, revision);
+  yield* interleave(prefixes.map((prefix) => searchByTime({ prefix, queuedMs, read, readQueuedMs })));
 }
 
-/**
- * A restore adds one offset to every `modRevision`, and keeps the stamps. Any key shows that offset. If the task was
- * written after that restore, the offset leads to a later key instead, which shows the next offset.
- */
-async function* spansAfterRestore(
+/** Releases up to 0.6.0 write no time into an entry. A record can be large, so only one is read in its place. */
+async function readMedianQueuedMs(
   kv: TaskReader,
-  state: Span['state'],
-  prefix: string,
-  movedRevision: number,
+  layout: TaskKeys,
+  entries: readonly Entry[],
   revision: number,
-): AsyncGenerator<Span> {
-  for (let [start, count] = [prefix, 0]; count < restoresMax; count++) {
-    const [first] = await kv.range({ start, end: prefixRangeEnd(prefix), limit: 1, keysOnly: true, revision }).all();
-    if (first === undefined || first.modRevision > movedRevision) return;
-    const offset = first.modRevision - stampRevision(extractStamp(first.keyText));
-    if (!(offset > 0)) return;
-    const span = spanOfRevision(state, prefix, movedRevision - offset);
-    yield span;
-    start = span.end;
+): Promise<number> {
+  const queueEntries = entries.flatMap((entry) => tryParseQueueEntry(entry) ?? []);
+  const timesMs = queueEntries.flatMap(({ queuedMs }) => queuedMs ?? []).sort((a, b) => a - b);
+  const medianMs = timesMs[timesMs.length >> 1];
+  if (medianMs !== undefined) return medianMs;
+  const entry = queueEntries[0] && (await kv.get(layout.recordPrefix + queueEntries[0].id, { revision }));
+  try {
+    return entry === undefined ? 0 : estimateQueuedMs(parseTaskRecord(entry).header);
+  } catch {
+    // The corrupt record of another task must not fail the call.
+    return 0;
   }
 }
 
-function spanOfRevision(state: Span['state'], prefix: string, revision: number): Span {
-  return { state, start: prefix + firstStampOfRevision(revision), end: prefix + firstStampOfRevision(revision + 1) };
+/** It is exact for a task that has not moved since its start. */
+function estimateQueuedMs({ createdMs, dueMs }: TaskRecord): number {
+  return dueMs ?? createdMs;
+}
+
+function tryParseQueueEntry({ value }: Entry): TaskQueueEntry | undefined {
+  return tryParseRecord<TaskQueueEntry>(value, { id: 'string' });
+}
+
+function rangeOfRevision(prefix: string, revision: number): RangeOptions {
+  return { start: prefix + firstStampOfRevision(revision), end: prefix + firstStampOfRevision(revision + 1) };
 }
 
 export async function findLocation(

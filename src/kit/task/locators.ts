@@ -1,6 +1,6 @@
-// The key of a ready or waiting task holds the revision that wrote it, but not the task's id. A commit that writes such
-// a key without the task's record therefore writes the locator loc/<id>, whose `modRevision` leads to the key. The next
-// claim, or the task's end, deletes it. This file has no Node imports.
+// The key of a ready or waiting task holds the revision that wrote it, but not the task's id. A commit that moves a task
+// to such a key therefore writes the locator loc/<id>, whose `modRevision` leads to the key. Its value is the time of the
+// move, which does so in a copy of the queue. The next claim, or the task's end, deletes it. This file has no Node imports.
 
 import type { Kvorum, PutStampedStep, PutStep } from '../../client/index.js';
 import { singleKeyRange } from '../common/changes.js';
@@ -13,10 +13,12 @@ export function buildLocatedAppend(
   layout: TaskKeys,
   prefix: string,
   queueEntry: TaskQueueEntry,
+  clock: Kvorum['clock'],
 ): [PutStampedStep, PutStep] {
+  const queuedMs = Math.floor(clock.wallMs());
   return [
-    { putStamped: prefix, value: encodeQueueEntry({ ...queueEntry, worker: undefined, hasLocator: true }) },
-    { put: layout.locatorPrefix + queueEntry.id, value: '' },
+    { putStamped: prefix, value: encodeQueueEntry({ ...queueEntry, worker: undefined, hasLocator: true, queuedMs }) },
+    { put: layout.locatorPrefix + queueEntry.id, value: `${queuedMs}` },
   ];
 }
 

@@ -26,17 +26,25 @@ export interface TaskTransition {
   readonly success: readonly Step[];
 }
 
-/** For a commit that also writes the task's record. */
-export function buildMoveToReady(layout: TaskKeys, queueEntry: TaskQueueEntry): PutStampedStep {
+/** For the commit that creates the task's record. */
+export function buildMoveToReady(
+  layout: TaskKeys,
+  { id, key }: Pick<TaskQueueEntry, 'id' | 'key'>,
+  createdMs: number,
+): PutStampedStep {
   return {
-    putStamped: layout.partitionPrefixFor(queueEntry),
-    value: encodeQueueEntry({ ...queueEntry, worker: undefined }),
+    putStamped: layout.partitionPrefixFor({ id, key }),
+    value: encodeQueueEntry({ id, key, queuedMs: createdMs }),
   };
 }
 
-/** For a commit that does not write the task's record. */
-export function buildReturnToReady(layout: TaskKeys, queueEntry: TaskQueueEntry): [PutStampedStep, PutStep] {
-  return buildLocatedAppend(layout, layout.partitionPrefixFor(queueEntry), queueEntry);
+/** For any later commit. */
+export function buildReturnToReady(
+  layout: TaskKeys,
+  queueEntry: TaskQueueEntry,
+  clock: Kvorum['clock'],
+): [PutStampedStep, PutStep] {
+  return buildLocatedAppend(layout, layout.partitionPrefixFor(queueEntry), queueEntry, clock);
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
@@ -99,7 +107,7 @@ function buildKeyDeletes(layout: TaskKeys, key: string): Step[] {
  * after that waiter, so they do not invalidate the move.
  */
 export async function planOrderingKeyRelease(
-  kv: Pick<Kvorum, 'txn'>,
+  kv: Pick<Kvorum, 'txn' | 'clock'>,
   layout: TaskKeys,
   queueEntry: TaskQueueEntry,
 ): Promise<OrderingKeyRelease> {
@@ -129,7 +137,7 @@ export async function planOrderingKeyRelease(
     success: [
       { delete: waiter.keyText },
       { increment: counter, by: -1 },
-      ...buildReturnToReady(layout, next),
+      ...buildReturnToReady(layout, next, kv.clock),
       ...buildHolderHint(layout, next),
     ],
     expectedState: waiter.keyText,

@@ -40,6 +40,8 @@ export interface TaskQueueEntry {
   readonly awaitsChildren?: boolean | undefined;
   /** Its next claim must delete its locator (`locators.ts`). */
   readonly hasLocator?: boolean | undefined;
+  /** When it became ready or waiting, by its writer's clock. It only guides a search (`queue-search.ts`). */
+  readonly queuedMs?: number | undefined;
 }
 
 /** An error as a task stores it. */

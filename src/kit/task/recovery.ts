@@ -79,7 +79,7 @@ async function requeue({ kv, layout }: QueueContext, claims: readonly RequeuedCl
     const hint = orderingKeys.has(queueEntry.key) ? [] : buildHolderHint(layout, queueEntry);
     orderingKeys.add(queueEntry.key);
     const compare = [{ key: claim.keyText, modRevision: claim.modRevision }];
-    const success = [{ delete: claim.keyText }, ...buildReturnToReady(layout, queueEntry), ...hint];
+    const success = [{ delete: claim.keyText }, ...buildReturnToReady(layout, queueEntry, kv.clock), ...hint];
     return { transaction: { compare, success } };
   });
   for (let at = 0; at < steps.length; at += tasksPerTransactionMax)

@@ -2,7 +2,7 @@
 // earliest time that can have a key, so it does not scan those that it has already deleted.
 
 import type { Entry, Step } from '../../client/index.js';
-import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from './layout.js';
+import { prefixRangeEnd, parseTimedKey, timedKey } from './layout.js';
 import { buildReturnToReady, tasksPerTransactionMax } from './moves.js';
 import { postponeWaitingParents } from './parent-check.js';
 import { parseQueueEntry } from './records.js';
@@ -66,21 +66,21 @@ export class Scheduler {
 
 /** Moves delayed tasks to the ready queue, except parents that still wait for children. */
 export async function moveToReady(queue: QueueContext, due: readonly Entry[]): Promise<void> {
-  const { kv, layout } = queue;
+  const { kv } = queue;
   const movedIds = new Set<string>();
   const buildMoveStep = (entry: Entry): Step => {
     const { keyText: key, modRevision } = entry;
-    const success = [{ delete: key }, ...buildReadySteps(layout, entry, movedIds)];
+    const success = [{ delete: key }, ...buildReadySteps(queue, entry, movedIds)];
     return { transaction: { compare: [{ key, modRevision }], success } };
   };
   const woken = await postponeWaitingParents(queue, due);
   if (woken.length > 0) await kv.txn({ success: woken.map(buildMoveStep) });
 }
 
-function buildReadySteps(layout: TaskKeys, entry: Entry, movedIds: Set<string>): Step[] {
+function buildReadySteps({ kv, layout }: QueueContext, entry: Entry, movedIds: Set<string>): Step[] {
   try {
     const queueEntry = parseQueueEntry(entry);
-    const [ready, locator] = buildReturnToReady(layout, queueEntry);
+    const [ready, locator] = buildReturnToReady(layout, queueEntry, kv.clock);
     // An import can leave two entries with one id, and a transaction cannot write a key twice.
     if (movedIds.has(queueEntry.id)) return [ready];
     movedIds.add(queueEntry.id);

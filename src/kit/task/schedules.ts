@@ -214,6 +214,10 @@ async function planScheduledRun(
   const record = encodeStoredRecord({ hash: header.hash, createdMs: nowMs }, payload);
   return {
     compare: [{ key: recordKey, exists: false }],
-    success: [...advance({ lastTaskId: id }), { put: recordKey, value: record }, buildMoveToReady(layout, { id })],
+    success: [
+      ...advance({ lastTaskId: id }),
+      { put: recordKey, value: record },
+      buildMoveToReady(layout, { id }, nowMs),
+    ],
   };
 }

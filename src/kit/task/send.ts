@@ -91,7 +91,7 @@ export async function send(
       { putStamped: mailbox.notesPrefix(message.name), value: JSON.stringify(note) },
       { put: mailbox.messageIdKey(message.id), value: '' },
       { increment: mailbox.sentCountKey },
-      ...(suspendedEntry === undefined ? [] : [buildWakeStep(layout, suspendedEntry)]),
+      ...(suspendedEntry === undefined ? [] : [buildWakeStep(layout, suspendedEntry, kv.clock)]),
     ];
     const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
     if (response.succeeded) return true;
@@ -121,7 +121,7 @@ export function sendInScope(
     if (message.id !== undefined) tx.put(mailbox.messageIdKey(message.id), '');
     tx.put(mailbox.sentCountKey, `${parseCounter(sentCountEntry) + 1}`);
     if (suspendedEntry === undefined) return true;
-    const [ready, locator] = buildReturnToReady(layout, parseQueueEntry(suspendedEntry));
+    const [ready, locator] = buildReturnToReady(layout, parseQueueEntry(suspendedEntry), kv.clock);
     tx.delete(suspendedEntry.keyText);
     tx.putStamped(ready.putStamped, ready.value);
     tx.put(locator.put, locator.value);
@@ -142,9 +142,9 @@ async function readLeaderMs(kv: Pick<Kvorum, 'clock' | 'access'>): Promise<numbe
 }
 
 /** A timer or another message may have made the task ready meanwhile. */
-function buildWakeStep(layout: TaskKeys, suspended: Entry): Step {
+function buildWakeStep(layout: TaskKeys, suspended: Entry, clock: Kvorum['clock']): Step {
   const { keyText: key, modRevision } = suspended;
-  const success = [{ delete: key }, ...buildReturnToReady(layout, parseQueueEntry(suspended))];
+  const success = [{ delete: key }, ...buildReturnToReady(layout, parseQueueEntry(suspended), clock)];
   return { transaction: { compare: [{ key, modRevision }], success } };
 }
 

@@ -161,7 +161,7 @@ export class TaskStarter {
     }
     return [
       { put: layout.recordPrefix + id, value: encodeStoredRecord(header, input) },
-      buildMoveToReady(layout, { id, key }),
+      buildMoveToReady(layout, { id, key }, createdMs),
     ];
   }
 
