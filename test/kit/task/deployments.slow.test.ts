@@ -17,7 +17,7 @@ import {
   type TaskOptions,
 } from '../../../src/kit/index.js';
 import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildMoveToReady } from '../../../src/kit/task/moves.js';
+import { buildReturnToReady } from '../../../src/kit/task/moves.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
 /** A saga with one step per letter. A capital has an undo. `calls` receives the end of each id, such as `0.1.b`. */
@@ -274,7 +274,7 @@ describe('a saga in progress', () => {
       { put: 'jobs/t/a', value: Buffer.from(`{"hash":"h","createdMs":0}\n${payload}`, 'latin1') },
       { put: layout.journalEntryKey('a', 0), value: JSON.stringify({ kind, name: 'A', step: 0, attempt: 1 }) },
       { put: 'jobs/cancel/a', value: '' },
-      buildMoveToReady(layout, { id: 'a', isResumed: true }),
+      ...buildReturnToReady(layout, { id: 'a', isResumed: true }, f.kv.clock),
     ]);
     const calls: string[] = [];
     f.jobs.work(saga('A', calls));

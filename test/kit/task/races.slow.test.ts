@@ -6,7 +6,7 @@ import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/cl
 import { requireScopeControl, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
 import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
 import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildMoveToReady } from '../../../src/kit/task/moves.js';
+import { buildReturnToReady } from '../../../src/kit/task/moves.js';
 import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
 
@@ -133,7 +133,7 @@ test('a task that has returned to its partition is claimed, although its old ent
   const layout = new TaskKeys('jobs/');
   await f.jobs.start('x', { id: 'a' });
   const [old] = await f.kv.range({ prefix: layout.ready }).all();
-  await f.kv.batch([buildMoveToReady(layout, { id: 'a', isResumed: true })]);
+  await f.kv.batch(buildReturnToReady(layout, { id: 'a', isResumed: true }, f.kv.clock));
   // Both entries are read, and the old one leaves before the claim arrives.
   const leave = intercepting(claims, (send) => f.kv.delete(old?.keyText ?? '').then(send));
   f.open('worker', leave).work(() => 'done', { parallel: 2 });

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
 import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildMoveToReady } from '../../../src/kit/task/moves.js';
+import { buildReturnToReady } from '../../../src/kit/task/moves.js';
 import { boom, never, setUp } from './fixture.js';
 
 /** A saga of the steps a, b and c. `act` is called in each function, with a line such as `undo b`. */
@@ -169,7 +169,7 @@ describe('a saga', () => {
     for (const part of [entries.slice(0, steps), entries.slice(steps)]) await f.kv.batch(part);
     await f.kv.batch([
       { put: layout.recordPrefix + id, value: '{"hash":"","createdMs":0,"decision":"confirm"}\n"x"' },
-      buildMoveToReady(layout, { id, isResumed: true }),
+      ...buildReturnToReady(layout, { id, isResumed: true }, f.kv.clock),
     ]);
     const jobs = task(f.kv, layout.prefix, { input: z.string() });
     jobs.work(async (_, { step }) => {
