@@ -50,7 +50,7 @@ import { Relay } from './relay/relay.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { StorageCalls } from './resources/storage-calls.js';
-import { ReadRoutes } from './spreading/read-routes.js';
+import { ReadRoutes } from './api/read-routes.js';
 import { Services, type ServicesOptions } from './services.js';
 import { collectSnapshotStats, type SnapshotStats } from './snapshots/stats.js';
 

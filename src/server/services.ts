@@ -22,7 +22,7 @@ import { VoterProbe } from './members/voter-probe.js';
 import { computeHealth, describePlacement, type LocalHealth } from './observability/health.js';
 import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
-import type { ReadRoutes } from './spreading/read-routes.js';
+import type { ReadRoutes } from './api/read-routes.js';
 import { ReadSpreader } from './spreading/read-spreader.js';
 import { WatchHub } from './watch/hub.js';
 

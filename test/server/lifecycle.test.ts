@@ -15,7 +15,7 @@ import type { AuthenticatedPeer } from '../../src/server/peers/local-identity.js
 import type { Peers } from '../../src/server/peers/peers.js';
 import { readClusterRecord, writeClusterRecord } from '../../src/server/cluster/cluster-record.js';
 import { StorageCalls } from '../../src/server/resources/storage-calls.js';
-import { ReadRoutes } from '../../src/server/spreading/read-routes.js';
+import { ReadRoutes } from '../../src/server/api/read-routes.js';
 import { Services } from '../../src/server/services.js';
 import { AccessControlMarker } from '../../src/storage/data-dir/access-marker.js';
 import { initialCurrentFile } from '../../src/storage/data-dir/current.js';

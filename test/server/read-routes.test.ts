@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { toPrincipal } from '../../src/server/api/caller.js';
 import { EligibleFollowers } from '../../src/server/spreading/eligible-followers.js';
-import { ReadRoutes } from '../../src/server/spreading/read-routes.js';
+import { ReadRoutes } from '../../src/server/api/read-routes.js';
 
 test.each([
   ['lags', { matchIndex: 0 }, true],

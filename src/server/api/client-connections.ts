@@ -33,7 +33,7 @@ import {
   type Principal,
 } from './caller.js';
 import type { NodeEvent } from '../events.js';
-import type { ReadRoutes, RoutedClient } from '../spreading/read-routes.js';
+import type { ReadRoutes, RoutedClient } from './read-routes.js';
 import { isRequestFrame, type OpenStreams, type RequestFrame } from './dispatcher.js';
 import { getDelegatedCaller, type LinkRequester } from './delegated-caller.js';
 import { adaptToProtocol3 } from './protocol-3.js';

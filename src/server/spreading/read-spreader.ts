@@ -4,7 +4,7 @@ import type { NodeId } from '../../base/env.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { EligibleFollowers } from './eligible-followers.js';
 import { LeaderLoad } from './leader-load.js';
-import type { ReadRoutes } from './read-routes.js';
+import type { ReadRoutes } from '../api/read-routes.js';
 
 /** A rebalance visits every assigned client. */
 const heartbeatsPerRebalance = 10;

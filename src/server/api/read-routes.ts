@@ -1,7 +1,7 @@
 // Assigns each reading client to the leader or to one follower, and notifies it when that changes.
 
 import type { NodeId } from '../../base/env.js';
-import type { Principal } from '../api/caller.js';
+import type { Principal } from './caller.js';
 
 export interface RoutedClient {
   readonly principal: Principal;
