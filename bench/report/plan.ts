@@ -15,7 +15,7 @@ export const runs = {
   crowd: { command: 'crowd --parts fleet,memory --crowds native-watch', trial: '--rounds 1 --clients 100' },
   tasks: { command: 'kit --workers 1,16 --beside bullmq', trial: '--rounds 1 --seconds 1' },
   large: {
-    command: 'large --keys 500000 --steps settle,put,get,page,backup,restart,replace,delete-part,restore',
+    command: 'large --keys 500000 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
     trial: '--keys 10000',
   },
   watches: { command: 'etcd-watches create replay --seconds 0.5 --rounds 2', trial: '--rounds 1' },
@@ -23,7 +23,7 @@ export const runs = {
     command: 'peers --beside nats --quick --ops put --clients 1 --keys 10000 --seconds 1',
     trial: '--rounds 1',
   },
-  pod: { command: 'pod --steps get', trial: '--keys 10000' },
+  pod: { command: 'pod --keys 1000000 --memory-mib 512 --steps get', trial: '--keys 10000' },
 } satisfies Record<string, Run>;
 
 export type RunName = keyof typeof runs;
@@ -52,6 +52,8 @@ export const tables: Readonly<Record<string, Table>> = {
     rows: [
       rate('fleet', 'put, separate: requests/s', 'puts/s'),
       rate('fleet', 'get, separate: requests/s', 'gets/s'),
+      cost('fleet', 'put, separate: p99 ms', 'p99 of puts, ms'),
+      cost('fleet', 'get, separate: p99 ms', 'p99 of gets, ms'),
       rate('fleet', 'put, shared: requests/s', 'puts/s, shared client'),
       rate('fleet', 'get, shared: requests/s', 'gets/s, shared client'),
       rate('quota', 'put, separate: requests/s', 'puts/s, CPU quota'),
@@ -70,6 +72,7 @@ export const tables: Readonly<Record<string, Table>> = {
       rate('large', 'put: requests/s', 'puts/s'),
       rate('large', 'get: requests/s', 'gets/s'),
       rate('large', 'page: requests/s', 'pages/s, 20 keys each'),
+      cost('large', 'list: seconds', 'listing a sixteenth, s'),
       cost('large', 'delete-part: seconds', 'deleting a sixteenth, s'),
       cost('large', 'fill: node peak MiB', 'memory while filling, MiB'),
     ],
@@ -124,7 +127,7 @@ export const tables: Readonly<Record<string, Table>> = {
       cost('quota', 'put, separate: CPU µs of the busiest main thread', 'a put, µs of the busiest main thread'),
       cost('quota', 'get, separate: CPU µs of the busiest main thread', 'a get, µs of the busiest main thread'),
       cost('crowd', 'native-watch: MiB', 'a node with 10,000 native clients that have TLS and a watch, MiB'),
-      rate('pod', 'get: requests/s', 'gets/s of one node with 2.5 GB of data, 1 GiB of memory and 3,000 disk reads/s'),
+      rate('pod', 'get: requests/s', 'gets/s of one node with 1 GB of data, 512 MiB of memory and 3,000 disk reads/s'),
     ],
   },
 };
