@@ -66,7 +66,7 @@ export const tables: Readonly<Record<string, Table>> = {
     rows: [cost('failover', 'pause ms at a round trip of 0 ms', 'write pause, ms')],
   },
   large: {
-    comparison: { title: '500,000 keys through the etcd API', peer: 'etcd' },
+    comparison: { title: '500,000 keys, etcd API', peer: 'etcd' },
     rows: [
       rate('large', 'fill: requests/s', 'transactions/s, 100 puts each'),
       rate('large', 'put: requests/s', 'puts/s'),
