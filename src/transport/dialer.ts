@@ -14,6 +14,7 @@ import { describePendingLookup, lookupHost } from '../base/host-lookup.js';
 import { describeSocketError, listSocketErrors } from '../base/socket-errors.js';
 import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, FrameMasks, isDirectLoopback } from '../wire/masking.js';
+import { ConnectRace } from './connect-race.js';
 import type { TransportLimits } from './limits.js';
 import type { Connection } from './link.js';
 import type { TlsAuthenticator } from './tls-policy.js';
@@ -32,6 +33,8 @@ export interface DialerOptions {
   /** `undefined` without TLS: the peer is not authenticated here. */
   readonly authenticator: TlsAuthenticator | undefined;
   readonly events: DialerEvents;
+  /** Whether a timeout may mean that the peer's accept queue is full, and not that the peer is down. */
+  readonly mayPeerBeBusy: () => boolean;
 }
 
 /** How much of an HTTP rejection's body is reported. */
@@ -39,6 +42,7 @@ const rejectionBytesMax = 500;
 /** An outage is logged once it has lasted longer than a quick restart, and then at intervals. */
 const outageLogDelayMs = 2_000;
 const outageLogIntervalMs = 60_000;
+const busyPeerTimeoutFactor = 3;
 
 export class Dialer {
   readonly peerId: NodeId;
@@ -46,6 +50,11 @@ export class Dialer {
   private readonly limits: TransportLimits;
   private readonly authenticator: TlsAuthenticator | undefined;
   private readonly events: DialerEvents;
+  private readonly mayPeerBeBusy: () => boolean;
+  /** Whether an attempt has timed out since a link was last open. */
+  private hasTimedOut = false;
+  /** It precedes `connectingSocket`, and runs only while no link is open. */
+  private race: ConnectRace | undefined;
   private isStopped = false;
   /** The attempt in progress; `undefined` while a link is open or during backoff. */
   private connectingSocket: WebSocket | undefined;
@@ -63,6 +72,7 @@ export class Dialer {
     this.limits = options.limits;
     this.authenticator = options.authenticator;
     this.events = options.events;
+    this.mayPeerBeBusy = options.mayPeerBeBusy;
   }
 
   /** Starts dialing. No event is emitted from inside this call. */
@@ -75,6 +85,7 @@ export class Dialer {
   stop(): void {
     this.isStopped = true;
     clearTimeout(this.timer);
+    this.race?.cancel();
     this.connectingSocket?.terminate();
     this.connectingSocket = undefined;
   }
@@ -112,21 +123,46 @@ export class Dialer {
   }
 
   private connect(): void {
+    if (!this.hasTimedOut || this.openedAtMs !== undefined || !this.mayPeerBeBusy()) return this.openWebSocket();
+    this.race = new ConnectRace(this.address, (result) => {
+      clearTimeout(this.timer);
+      if (result instanceof Error) this.fail(describeSocketError(result));
+      else this.openWebSocket(result);
+    });
+    this.timer = setTimeout(() => {
+      this.race?.cancel();
+      this.fail(this.describeTimeout());
+    }, this.limits.dialTimeoutMs);
+  }
+
+  private describeTimeout(): string {
+    return describePendingLookup(this.address) ?? 'the connection attempt timed out';
+  }
+
+  /** `tcpSocket` is the winner of a race. It still has to wait in the accept queue, so it gets more time. */
+  private openWebSocket(tcpSocket?: Socket): void {
     const masks = new FrameMasks(randomFillSync);
     let attempt: WebSocket;
     try {
       const scheme = this.authenticator === undefined ? 'ws' : 'wss';
-      attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions(masks));
+      attempt = new WebSocket(`${scheme}://${this.address}/raft`, this.socketOptions(masks, tcpSocket));
     } catch (error) {
+      tcpSocket?.destroy();
       // The address is invalid. Report it as a failed attempt, but not from inside `start`.
       this.timer = setTimeout(() => this.fail((error as Error).message), 0);
       return;
     }
     this.connectingSocket = attempt;
+    const timeoutMs = this.limits.dialTimeoutMs * (tcpSocket === undefined ? 1 : busyPeerTimeoutFactor);
     this.timer = setTimeout(() => {
+      this.hasTimedOut = true;
       attempt.terminate();
-      this.failAttempt(attempt, describePendingLookup(this.address) ?? 'the connection attempt timed out');
-    }, this.limits.dialTimeoutMs);
+      this.failAttempt(attempt, this.describeTimeout());
+    }, timeoutMs);
+    this.observeAttempt(attempt, masks);
+  }
+
+  private observeAttempt(attempt: WebSocket, masks: FrameMasks): void {
     let reason = 'the connection closed before it was established';
     let socket: Socket | undefined;
     attempt.on('upgrade', (response) => {
@@ -167,19 +203,23 @@ export class Dialer {
       }
       clearTimeout(this.timer);
       this.connectingSocket = undefined;
+      this.hasTimedOut = false;
       this.openedAtMs = performance.now();
       this.events.onOpen(this, { webSocket: attempt, socket, identity });
     });
   }
 
   /** The type declarations of ws lack the options `closeTimeout` and `lookup`. */
-  private socketOptions(masks: FrameMasks): ClientOptions & { closeTimeout: number; lookup: typeof lookupHost } {
+  private socketOptions(
+    masks: FrameMasks,
+    tcpSocket: Socket | undefined,
+  ): ClientOptions & { closeTimeout: number; lookup: typeof lookupHost } {
     const { authenticator, peerId } = this;
     // With a custom `createConnection`, ws uses no agent, so no TLS session is cached for resumption.
     const connect = (options: TcpNetConnectOpts): Socket | undefined =>
-      authenticator?.connect(peerId, options.host ?? '', options.port);
+      authenticator?.connect(peerId, options.host ?? '', options.port, tcpSocket) ?? tcpSocket;
     return {
-      ...(authenticator === undefined ? {} : { createConnection: connect as typeof createConnection }),
+      ...((authenticator ?? tcpSocket) === undefined ? {} : { createConnection: connect as typeof createConnection }),
       lookup: lookupHost,
       perMessageDeflate: false,
       maxPayload: wireLimits.messageBytesMax,

@@ -193,6 +193,14 @@ export class Listener {
     for (let count = 0; count < evictionBatchSize; count++) this.admission.evictUnauthenticated()?.destroy();
   }
 
+  get isInStorm(): boolean {
+    return this.storm.isActive;
+  }
+
+  get memberCount(): number {
+    return this.admission.count('member');
+  }
+
   get clientCount(): number {
     return this.admission.count('client');
   }

@@ -4,6 +4,7 @@
 
 import { constants, type X509Certificate } from 'node:crypto';
 import type { ServerOptions } from 'node:https';
+import type { Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { assertDefined } from '../base/assert.js';
 import type { Identity, NodeId } from '../base/env.js';
@@ -107,7 +108,7 @@ export class TlsAuthenticator {
   }
 
   /** Connects to the member `peerId`, or else to any node. Nothing is sent before its certificate is verified. */
-  connect(peerId: NodeId | undefined, host: string, port: number): TLSSocket {
+  connect(peerId: NodeId | undefined, host: string, port: number, tcpSocket?: Socket): TLSSocket {
     this.outboundContext ??= createSecureContext({
       ...this.policy.credentials.toTlsMaterial(),
       minVersion: memberTlsVersion,
@@ -115,6 +116,7 @@ export class TlsAuthenticator {
     const socket: TLSSocket = connect({
       host,
       port,
+      socket: tcpSocket,
       lookup: lookupHost,
       secureContext: this.outboundContext,
       ALPNProtocols: [alpnProtocols.member],

@@ -161,7 +161,9 @@ export class WebSocketNetwork implements Network {
     if (this.stopPromise !== undefined || this.dialers.get(peerId)?.address === address) return;
     this.stopDialing(peerId);
     const { limits, authenticator, dialerEvents: events } = this;
-    const dialer = new Dialer({ peerId, address, limits, authenticator, events });
+    // A member that reaches this node is alive. During a storm here it may not get in, and probably has a storm too.
+    const mayPeerBeBusy = (): boolean => this.listener.memberCount > this.dialersByLink.size || this.listener.isInStorm;
+    const dialer = new Dialer({ peerId, address, limits, authenticator, events, mayPeerBeBusy });
     this.dialers.set(peerId, dialer);
     dialer.start();
   }
