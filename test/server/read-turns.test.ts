@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { HeavyReads } from '../../src/server/api/heavy-reads.js';
-import { runningReadsMax } from '../../src/server/api/read-turns.js';
+import { ReadTurns, runningReadsMax } from '../../src/server/api/read-turns.js';
 import { VirtualTime } from '../fake-time.js';
 import { FakeCaller } from './websocket-world.js';
 
@@ -53,4 +53,16 @@ test.each([
   const quiet = connect(user, 1, 2);
   time.run(500);
   expect(quiet.length).toBeGreaterThan(200);
+});
+
+test.each([100, 1_000])('the next turn among %i callers is found without a look at each', (callerCount) => {
+  const turns = new ReadTurns<number>();
+  let lookCount = 0;
+  for (let read = 0; read < callerCount; read++) {
+    const queue = turns.getOrCreateQueue(new FakeCaller());
+    const { user } = queue;
+    Object.defineProperty(queue, 'user', { get: () => (lookCount++, user) }).waitingReads.push(read);
+  }
+  expect(turns.peek()?.waitingReads).toEqual([0]);
+  expect(lookCount).toBeLessThan(5);
 });

@@ -14,12 +14,13 @@ const bytesPerCost = 65_536;
 /** The cost of a range of a few small keys. A caller's first read is expected to be one. */
 const cheapReadCost = 4;
 
-interface UserShare {
+interface UserShare<Read> {
   /** The cost of the user's reads so far. The user with the lowest goes next. */
   servedCost: number;
   /** The expected cost that has been started per caller. */
   virtualTime: number;
-  callerCount: number;
+  /** Sorted by `dueTime`, so that the next turn is found without a look at each of a crowd's callers. */
+  readonly queues: CallerQueue<Read>[];
   runningCount: number;
 }
 
@@ -27,17 +28,18 @@ interface UserShare {
 export interface CallerQueue<Read> {
   readonly caller: Caller;
   readonly userName: string;
-  readonly user: UserShare;
+  readonly user: UserShare<Read>;
   waitingReads: Read[];
   runningCount: number;
   /** The user's virtual time at which the next read is due. The caller with the lowest goes next. */
   dueTime: number;
+  expectedCost: number;
 }
 
 export class ReadTurns<Read> {
   runningCount = 0;
   readonly queuesByCaller = new Map<Caller, CallerQueue<Read>>();
-  private readonly usersByName = new Map<string, UserShare>();
+  private readonly usersByName = new Map<string, UserShare<Read>>();
   /** The moving average of each caller's costs. It outlasts the queue, since many callers read one range at a time. */
   private readonly expectedCosts = new WeakMap<Caller, number>();
   /** The `servedCost` at which the last turn began. A user gains no credit for the time in which it took no turn. */
@@ -47,41 +49,48 @@ export class ReadTurns<Read> {
     const known = this.queuesByCaller.get(caller);
     if (known !== undefined) return known;
     const userName = caller.principal.name;
-    const user = this.usersByName.get(userName) ?? {
+    const user: UserShare<Read> = this.usersByName.get(userName) ?? {
       servedCost: this.servedCostFloor,
       virtualTime: 0,
-      callerCount: 0,
+      queues: [],
       runningCount: 0,
     };
     this.usersByName.set(userName, user);
-    user.callerCount++;
-    const dueTime = user.virtualTime + this.expectedCost(caller);
-    const queue = { caller, userName, user, waitingReads: [], runningCount: 0, dueTime };
+    const expectedCost = this.expectedCosts.get(caller) ?? cheapReadCost;
+    const dueTime = user.virtualTime + expectedCost;
+    const queue = { caller, userName, user, waitingReads: [], runningCount: 0, dueTime, expectedCost };
+    insertByDueTime(queue);
     this.queuesByCaller.set(caller, queue);
     return queue;
   }
 
-  dropIfEmpty({ caller, userName, user, runningCount, waitingReads }: CallerQueue<Read>): void {
+  dropIfEmpty(queue: CallerQueue<Read>): void {
+    const { caller, userName, user, runningCount, waitingReads } = queue;
     if (runningCount > 0 || waitingReads.length > 0 || !this.queuesByCaller.delete(caller)) return;
-    if (--user.callerCount === 0) this.usersByName.delete(userName);
+    removeFromUser(queue);
+    if (user.queues.length === 0) this.usersByName.delete(userName);
   }
 
   /** The queue whose first read may start now. */
   peek(): CallerQueue<Read> | undefined {
     if (this.runningCount >= runningReadsMax) return undefined;
     let next: CallerQueue<Read> | undefined;
-    for (const queue of this.queuesByCaller.values()) {
-      if ((next === undefined || goesBefore(queue, next)) && this.mayStart(queue)) next = queue;
+    for (const user of this.usersByName.values()) {
+      // Every read on a new connection looks cheap, so the last slot is only for a user that has none.
+      if (this.runningCount >= runningReadsMax - 1 && user.runningCount > 0) continue;
+      if (next === undefined || user.servedCost < next.user.servedCost)
+        next = user.queues.find((queue) => this.mayStart(queue)) ?? next;
     }
     return next;
   }
 
   onStarted(queue: CallerQueue<Read>): void {
-    const { user, caller } = queue;
-    const cost = this.expectedCost(caller);
+    const { user, expectedCost: cost } = queue;
     this.servedCostFloor = user.servedCost = Math.max(user.servedCost, this.servedCostFloor);
-    user.virtualTime += cost / user.callerCount;
+    user.virtualTime += cost / user.queues.length;
+    removeFromUser(queue);
     queue.dueTime = user.virtualTime + cost;
+    insertByDueTime(queue);
     this.addRunning(queue, 1);
   }
 
@@ -93,22 +102,17 @@ export class ReadTurns<Read> {
   }
 
   onEnded(queue: CallerQueue<Read>, cost: number): void {
-    this.expectedCosts.set(queue.caller, (this.expectedCost(queue.caller) + cost) / 2);
+    queue.expectedCost = (queue.expectedCost + cost) / 2;
+    this.expectedCosts.set(queue.caller, queue.expectedCost);
     this.addRunning(queue, -1);
     this.dropIfEmpty(queue);
   }
 
-  private mayStart({ caller, user, waitingReads, runningCount }: CallerQueue<Read>): boolean {
+  private mayStart({ caller, user, waitingReads, runningCount, expectedCost }: CallerQueue<Read>): boolean {
     if (waitingReads.length === 0 || runningCount >= runningReadsPerCallerMax) return false;
-    // Every read on a new connection looks cheap, so the last slot is only for a user that has none.
-    if (this.runningCount >= runningReadsMax - 1 && user.runningCount > 0) return false;
     const needsReserve = this.runningCount >= runningReadsMax - reservedSlots && user.runningCount > 0;
-    if (needsReserve && (runningCount > 0 || this.expectedCost(caller) > cheapReadCost)) return false;
+    if (needsReserve && (runningCount > 0 || expectedCost > cheapReadCost)) return false;
     return caller.writableBytes > 0;
-  }
-
-  private expectedCost(caller: Caller): number {
-    return this.expectedCosts.get(caller) ?? cheapReadCost;
   }
 
   private addRunning(queue: CallerQueue<Read>, count: 1 | -1): void {
@@ -118,6 +122,11 @@ export class ReadTurns<Read> {
   }
 }
 
-function goesBefore(one: CallerQueue<unknown>, other: CallerQueue<unknown>): boolean {
-  return one.user === other.user ? one.dueTime < other.dueTime : one.user.servedCost < other.user.servedCost;
+function insertByDueTime<Read>(queue: CallerQueue<Read>): void {
+  const { queues } = queue.user;
+  queues.splice(queues.findLastIndex(({ dueTime }) => dueTime <= queue.dueTime) + 1, 0, queue);
+}
+
+function removeFromUser<Read>(queue: CallerQueue<Read>): void {
+  queue.user.queues.splice(queue.user.queues.indexOf(queue), 1);
 }
