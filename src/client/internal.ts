@@ -44,8 +44,8 @@ export { CredentialSource, readCredentials, type PemInput, type TlsCredentials }
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
-export { findConflicting, modesConflict, permitCount, type ContenderMode } from './recipes/modes.js';
-export { parseContenders, readWaitQueue, type Contender, type WaitQueueState } from './recipes/wait-queue.js';
+export { checkMode, modesConflict, permitCount, type ContenderMode } from './recipes/modes.js';
+export { parseContenders, type Contender } from './recipes/wait-queue.js';
 export { sharedWeakMap } from './shared-state.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';

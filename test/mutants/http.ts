@@ -100,7 +100,7 @@ export const httpMutants: readonly Mutant[] = [
     [
       'gateway/http/routes/locks.ts',
       'if (blocker === undefined) return',
-      'if (blocker === undefined || at > 1) return',
+      'if (blocker === undefined || blocker !== position.holder) return',
     ],
     ['test/gateway/http/locks.slow.test.ts', 'has one holder, and a waiter gets no token'],
   ),

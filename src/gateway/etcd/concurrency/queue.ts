@@ -5,10 +5,12 @@
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import { kvLimits, type KeyRecord, type KeySpan, type LeaseId, type Revision } from '../../../kv/commands.js';
 import { runCleanup } from '../../clean-up.js';
+import { PositionFinder, type LockPosition } from '../../lock-positions.js';
+import { findLockPosition } from '../../lock-queues.js';
 import { checkMayRead } from '../auth/caller.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
-import { readLatest, type ReadView } from '../kv/view.js';
+import type { ReadView } from '../kv/view.js';
 import { isLeaseId } from '../lease/ids.js';
 import type { LeaseService } from '../lease/service.js';
 import type { EtcdCall } from '../service.js';
@@ -105,16 +107,8 @@ async function waitUntilFirst(
   writtenAt: Revision,
 ): Promise<LockHolder> {
   for (;;) {
-    const { own, predecessor, revision } = await readLatest(context, call, false, async (view) => {
-      const found = await view.readKey(key, true);
-      if (found === undefined || found.createRevision > writtenAt) throw etcdErrors.sessionExpired;
-      const newestOlder = await findContender(
-        view,
-        span,
-        (one, best) => isOlder(one, found) && (best === undefined || isOlder(best, one)),
-      );
-      return { own: found, predecessor: newestOlder, revision: view.revision };
-    });
+    const { own, predecessor, revision } = await readPosition(context, call, span, key);
+    if (own === undefined || own.createRevision > writtenAt) throw etcdErrors.sessionExpired;
     if (call.isCancelled) throw etcdErrors.cancelled;
     if (predecessor === undefined) return { key, leaseId: own.leaseId, createRevision: own.createRevision, revision };
     await waitForNextChange(
@@ -126,25 +120,21 @@ async function waitUntilFirst(
   }
 }
 
+async function readPosition(
+  context: EtcdContext,
+  call: EtcdCall,
+  span: KeySpan,
+  key: ByteString,
+): Promise<LockPosition> {
+  const { revision, record: own } = await context.backend.query({ kind: 'get', key }, context.backendCallOptions(call));
+  if (own === undefined) throw etcdErrors.sessionExpired;
+  await checkMayRead(context, call, [span]);
+  return findLockPosition(context.backend, { span, rules: 'etcd' }, { principal: call.principal, revision, own });
+}
+
 /** The holder's record, with its value. */
 export async function readHolder(view: ReadView, span: KeySpan): Promise<KeyRecord | undefined> {
-  const oldest = await findContender(view, span, (one, best) => best === undefined || isOlder(one, best));
-  return oldest === undefined ? undefined : view.readKey(oldest.key, false);
-}
-
-/** Scans the queue without values, and returns the last record that `isBetter` accepted. */
-async function findContender(
-  view: ReadView,
-  span: KeySpan,
-  isBetter: (record: KeyRecord, best: KeyRecord | undefined) => boolean,
-): Promise<KeyRecord | undefined> {
-  let best: KeyRecord | undefined;
-  for await (const records of view.scan(span, { reverse: false, keysOnly: true, limit: Infinity })) {
-    for (const record of records) if (isBetter(record, best)) best = record;
-  }
-  return best;
-}
-
-function isOlder(one: KeyRecord, other: KeyRecord): boolean {
-  return one.createRevision === other.createRevision ? one.key < other.key : one.createRevision < other.createRevision;
+  const finder = new PositionFinder({ span, rules: 'etcd' }, []);
+  for await (const records of view.scan(span, { reverse: false, keysOnly: true, limit: Infinity })) finder.add(records);
+  return finder.holder === undefined ? undefined : view.readKey(finder.holder.key, false);
 }

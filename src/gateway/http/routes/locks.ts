@@ -4,19 +4,12 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
-import {
-  findConflicting,
-  formatKey,
-  checkKey,
-  checkLockName,
-  nextKey,
-  readWaitQueue,
-  type WaitQueueState,
-} from '../../../client/internal.js';
-import type { KeySpan, Revision } from '../../../kv/commands.js';
+import { checkMode, formatKey, checkLockName, nextKey } from '../../../client/internal.js';
+import type { KeyRecord, KeySpan, Revision } from '../../../kv/commands.js';
 import { runCleanup } from '../../clean-up.js';
+import type { LockPosition } from '../../lock-positions.js';
 import { allowFloatNotation } from '../json-body.js';
-import { leaveLockQueue } from '../lock-cleanup.js';
+import { leaveLockQueue, readLockPosition } from '../lock-contender.js';
 import { callParameters, integerSchema, keySchema as keyParameter, leaseIdSchema, waitMsMax } from '../parameters.js';
 import { HttpError, invalidArgumentError, toProblem } from '../problem.js';
 import { jsonReply, decodeUtf8, type Reply } from '../reply.js';
@@ -28,6 +21,7 @@ import { idempotencyErrors } from './writes.js';
 
 const defaultWaitMs = 30_000;
 const lockMode = 'exclusive';
+const modeDecoder = new TextDecoder();
 /** How often a call without a wait tries again while other keys appear under the lock's name. */
 const attemptsMax = 8;
 
@@ -97,29 +91,33 @@ async function acquire(context: LockContext): Promise<Reply> {
   const key = `${checkLockName(name)}/${lease.toString(16)}`;
   const untilMs = context.backend.env.clock.nowMs() + waitMs;
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    const queue = await readQueue(context);
-    const { contenders } = queue;
+    const position = await readPosition(context, key);
     // This throws if the name is that of a semaphore.
-    findConflicting(name, lockMode, contenders);
-    if (contenders.some((contender) => contender.key === key)) {
+    if (position.holder !== undefined) checkMode(name, lockMode, modeOf(position.holder));
+    if (position.own !== undefined) {
       // Check the lease's owner explicitly, because this path makes no write that would reject another user's
       // lease.
       await checkLease(context);
-      return awaitLock(context, key, untilMs, queue);
+      return awaitLock(context, key, untilMs, position);
     }
-    const isFree = contenders.length === 0;
+    const isFree = position.holder === undefined;
     if (!isFree && waitMs === 0) break;
     const mustBeFirst = isFree && (waitMs === 0 || attempt === 0);
-    const token = await enqueueContender(context, key, mustBeFirst ? queue.revision : undefined);
+    const token = await enqueueContender(context, key, mustBeFirst ? position.revision : undefined);
     if (token === undefined) continue;
     return mustBeFirst ? jsonReply({ key, token }, token) : awaitLockOrDequeue(context, key, token, untilMs);
   }
   throw new HttpError(409, 'CONFLICT', `the lock ${JSON.stringify(name)} is not free; retry, or give waitMs to queue`);
 }
 
-function readQueue({ backend, callOptions, jsonBody }: LockContext): Promise<WaitQueueState> {
-  const options = { timeoutMs: callOptions.timeoutMs };
-  return backend.withClient(callOptions.principal, (client) => readWaitQueue(client, `${jsonBody.name}/`, options));
+function readPosition({ backend, callOptions, jsonBody }: LockContext, key: string): Promise<LockPosition> {
+  const { principal, timeoutMs } = callOptions;
+  return readLockPosition(backend, { name: jsonBody.name, key }, { principal, timeoutMs });
+}
+
+/** The keys of etcd's locks have no value. */
+function modeOf({ value }: KeyRecord): string {
+  return modeDecoder.decode(value) || lockMode;
 }
 
 /**
@@ -157,7 +155,7 @@ async function awaitLockOrDequeue(context: LockContext, key: string, token: Revi
   } catch (error) {
     if (!KvorumError.is(error, 'DENIED')) throw error;
     await runCleanup(callOptions.principal, (principal) =>
-      backend.withClient(principal, (client) => leaveLockQueue(client, jsonBody.name, key, token)),
+      leaveLockQueue(backend, { name: jsonBody.name, key }, token, principal),
     );
     throw error;
   }
@@ -168,17 +166,16 @@ async function awaitLock(
   context: LockContext,
   key: string,
   untilMs: number,
-  known: WaitQueueState | undefined,
+  known: LockPosition | undefined,
 ): Promise<Reply> {
   try {
-    for (let queue = known ?? (await readQueue(context)); ; queue = await readQueue(context)) {
-      const at = queue.contenders.findIndex((contender) => contender.key === key);
-      const [own, blocker] = [queue.contenders[at], queue.contenders[at - 1]];
+    for (let position = known ?? (await readPosition(context, key)); ; position = await readPosition(context, key)) {
+      const { own, predecessor: blocker, revision } = position;
       if (own === undefined) return await throwLockKeyLost(context, key);
-      if (own.entry.text() === 'shared')
+      if (modeOf(own) === 'shared')
         throw new HttpError(409, 'CONFLICT', `the lease already has a shared lock at ${key}; use another lease`);
-      if (blocker === undefined) return jsonReply({ key, token: own.token }, queue.revision);
-      const watch = watchRequestAfter([singleKeySpan(key), singleKeySpan(blocker.key)], queue.revision);
+      if (blocker === undefined) return jsonReply({ key, token: own.createRevision }, revision);
+      const watch = watchRequestAfter([singleKeySpan(own), singleKeySpan(blocker)], revision);
       const deletes = { ...watch, only: 'deletes', keysOnly: true } as const;
       if ((await awaitChanges(context, deletes, untilMs)).changes.length === 0) break;
     }
@@ -191,8 +188,7 @@ async function awaitLock(
   return jsonReply({ key }, undefined, 202);
 }
 
-function singleKeySpan(key: string): KeySpan {
-  const start = checkKey(key);
+function singleKeySpan({ key: start }: KeyRecord): KeySpan {
   return { start, end: nextKey(start) };
 }
 
