@@ -40,6 +40,7 @@ export type LevelGatedKind = ClientOperation['kind'] | CommandFeature | Exclude<
  * `ttlLeaseEviction`: at a limit on leases, a grant evicts empty TTL leases.
  * `sessionReserve`: lease operations and the gateway may open sessions beyond the limits.
  * `fleetLogins`: native logins have the limit of sliding logins.
+ * `shortCompares`: a compare of numbers that fails on one of a range's first keys does not read the rest.
  */
 export type CommandLevels = Readonly<
   Record<
@@ -53,7 +54,8 @@ export type CommandLevels = Readonly<
     | 'ttlLeaseRights'
     | 'ttlLeaseEviction'
     | 'sessionReserve'
-    | 'fleetLogins',
+    | 'fleetLogins'
+    | 'shortCompares',
     number
   >
 >;
@@ -106,6 +108,7 @@ export const commandLevels: CommandLevels = {
   ttlLeaseEviction: 12,
   sessionReserve: 13,
   fleetLogins: 13,
+  shortCompares: 13,
   expireTables: 1,
   raiseFormat: 1,
   compactHistory: 2,

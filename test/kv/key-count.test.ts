@@ -1,7 +1,8 @@
-// How a transaction's keys count towards its limits, before and after the format level `distinctKeys`.
+// How a transaction's keys count towards its limits, before and after the format levels `distinctKeys` and `shortCompares`.
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Compare, TransactionOperation, TransactionStep } from '../../src/kv/commands.js';
+import { Memtables } from '../../src/kv/memtables.js';
 import { Bench, bytes, machineOf, plainSoftware } from './helpers.js';
 
 const keysOf = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${at}`);
@@ -44,4 +45,29 @@ test('using the same keys repeatedly is bounded, in work and in the size of the 
   expect(bench.run(txn(compares(12), [putOf('k0')])).code).toBe('TOO_LARGE');
   expect(bench.run(txn([], ranges(4))).code).toBe('OK');
   expect(bench.run(txn([], [...ranges(4), get])).code).toBe('TOO_LARGE');
+});
+
+test('after the upgrade, a compare that fails early costs the same in a range of any size', () => {
+  const bench = new Bench();
+  const software = { formatLevelMax: 2, commandLevels: { ...plainSoftware.commandLevels, shortCompares: 2 } };
+  bench.machine = machineOf(bench.store, software);
+  bench.machine.load(() => undefined);
+  bench.store.drain();
+  const allHaveVersion = (number: number): TransactionOperation => ({
+    ...txn([{ kind: 'version', of: span, relation: '=', number }], []),
+    failure: [{ kind: 'range', ...span, limit: 4, reverse: false, keysOnly: true }],
+  });
+  bench.run(txn([], keysOf(10_000).map(putOf)));
+  bench.run(txn([], [putOf('kz')]));
+  expect(bench.run(allHaveVersion(0))).toMatchObject({ code: 'TOO_LARGE', count: 10_001 });
+  bench.entry({ kind: 'raiseFormat', level: 2 });
+  const merge = vi.spyOn(Memtables.prototype, 'merge');
+  expect(bench.run(allHaveVersion(0))).toMatchObject({ code: 'OK', path: '\x00' });
+  expect(merge.mock.calls.reduce((sum, [, limit]) => sum + limit, 0)).toBeLessThan(200);
+  merge.mockRestore();
+  expect(bench.run(allHaveVersion(1))).toMatchObject({ code: 'TOO_LARGE', count: 10_001 });
+  bench.run(txn([], [{ kind: 'delete', key: 'k0' }]));
+  expect(bench.run(allHaveVersion(1))).toMatchObject({ code: 'OK', path: '\x01' });
+  bench.run(txn([], [putOf('kz')]));
+  expect(bench.run(allHaveVersion(1))).toMatchObject({ code: 'OK', path: '\x00' });
 });

@@ -90,6 +90,7 @@ describe('operations', () => {
       'ttlLeaseEviction',
       'sessionReserve',
       'fleetLogins',
+      'shortCompares',
       'ttlLeaseRights',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];

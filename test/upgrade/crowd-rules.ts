@@ -1,5 +1,5 @@
-// The reserve of sessions and the limit on logins that format level 13 adds. Until the level is raised, nodes of both
-// builds must apply the earlier rules, or their states would diverge.
+// The reserve of sessions, the limit on logins and the short compares of format level 13. Until the level is raised, nodes
+// of both builds must apply the earlier rules, or their states would diverge.
 
 import assert from 'node:assert/strict';
 import { connect, type KvorumClient } from '../../src/client/index.js';
@@ -14,6 +14,7 @@ export async function checkCrowdRules(
   isRaised: boolean,
 ): Promise<void> {
   const [name, password, sessions] = [isRaised ? 'crowd-after' : 'crowd-before', 'a long password', 5];
+  await checkShortCompares(kv, isRaised);
   await kv.access.putRole({ name: 'all', grants: [{ prefix: '', read: true, write: true }] });
   await kv.access.putUser({ name, roles: ['all'], limits: { sessions } });
   await kv.access.putUser({ name: 'anonymous', roles: ['all'] });
@@ -44,4 +45,14 @@ export async function checkCrowdRules(
   }
   await admin.access.removeUser(name);
   await admin.access.disable();
+}
+
+/** Repeated compares of 1,000 keys exceed the limit on key uses, unless each stops early. */
+async function checkShortCompares(kv: KvorumClient, isRaised: boolean): Promise<void> {
+  const prefix = 'compared/';
+  await kv.txn({ success: Array.from({ length: 1_000 }, (_, at) => ({ put: `${prefix}${at}`, value: '' })) });
+  const compares = Array.from({ length: 60 }, () => ({ transaction: { compare: [{ prefix, exists: false }] } }));
+  const comparing = kv.txn({ success: [...compares, { delete: `${prefix}0` }] });
+  await (isRaised ? comparing : assert.rejects(comparing, { code: 'TOO_LARGE' }));
+  await kv.txn({ success: [{ delete: { prefix } }] });
 }

@@ -10,8 +10,9 @@ import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
 import type { Prefetch } from '../prefetch.js';
 
-/** The minimum fetch size, since many stored keys may be deleted in the memtables. */
-const fetchKeysMin = 1_000;
+/** The minimum sizes of successive fetches. They grow, since many stored keys may be deleted in the memtables. */
+const firstFetchKeysMin = [32, 256];
+const laterFetchKeysMin = 1_000;
 /** The maximum fetch size, which bounds the time that one merge takes. */
 const fetchKeysMax = kvLimits.commandKeysMax + 1;
 const emptySpan: KeySpan = { start: '', end: '' };
@@ -49,6 +50,7 @@ export class RangePrefetch implements Prefetch {
   private liveRecords: readonly StoreRecord[] | undefined;
   /** The part of the span that remains to be merged. */
   private remainingSpan: KeySpan;
+  private mergeCount = 0;
   private keyBytes = 0;
   private isOverLimit = false;
   /** The live keys and any requested tombstones, in order. Holds at most one more than the limit. */
@@ -85,6 +87,7 @@ export class RangePrefetch implements Prefetch {
   nextFetch(): StoreRange | undefined {
     const { start, end } = this.remainingSpan;
     if (this.isOverLimit || (end !== undefined && start >= end)) return undefined;
+    const fetchKeysMin = firstFetchKeysMin[this.mergeCount] ?? laterFetchKeysMin;
     const wanted = Math.min(Math.max(this.keysMax + 1 - this.foundKeys.length, fetchKeysMin), fetchKeysMax);
     return this.liveRecords === undefined
       ? liveRange(start, end, wanted, this.reverse)
@@ -100,6 +103,7 @@ export class RangePrefetch implements Prefetch {
     }
     const [live, deleted] = this.liveRecords === undefined ? [records, []] : [this.liveRecords, records];
     this.liveRecords = undefined;
+    this.mergeCount++;
     const { coveredSpan, candidates } = this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted);
     this.addRecords(reverse ? candidates.reverse() : candidates);
     if (this.isOverLimit) return;

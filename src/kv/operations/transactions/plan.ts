@@ -8,6 +8,7 @@ import type { ByteString } from '../../../base/bytes.js';
 import {
   kvLimits,
   type Compare,
+  type CompareNumber,
   type CompareUnchanged,
   type ExecutedResultCode,
   type KeySpan,
@@ -62,6 +63,8 @@ const keysPerTickMax = 200;
 const stepsPerTickMax = 1_000;
 /** The most writes per event-loop tick. Each write takes a few microseconds. */
 export const writesPerTickMax = 300;
+/** A compare first reads one key more than this. The number affects results, so it is part of the format. */
+const shortCompareKeysMax = 128;
 
 export class TransactionPlan implements Prefetch {
   /**
@@ -81,6 +84,7 @@ export class TransactionPlan implements Prefetch {
   private bulkKeyCount = 0;
   private bulkBytes = 0;
   private readonly bulkLimits: BulkLimits;
+  private readonly hasShortCompares: boolean;
   private readonly memtables: Memtables;
   private readonly leases: Pick<LeaseTable, 'checkAttach'>;
   private readonly principal: PrincipalName | undefined;
@@ -113,7 +117,9 @@ export class TransactionPlan implements Prefetch {
     principal: PrincipalName | undefined,
     keyCounter: TransactionKeyCounter,
     bulkLimits: BulkLimits,
+    hasShortCompares: boolean,
   ) {
+    this.hasShortCompares = hasShortCompares;
     this.bulkLimits = bulkLimits;
     this.keyCounter = keyCounter;
     this.memtables = memtables;
@@ -214,7 +220,10 @@ export class TransactionPlan implements Prefetch {
       if (latestMeta === undefined) return false;
       return valueCompareHolds(compare, yield* this.loadValue({ key: of, latestMeta, version: undefined }));
     }
-    const { foundKeys } = yield* this.loadWholeSpan(of);
+    const { foundKeys } =
+      this.hasShortCompares && compare.kind !== 'value'
+        ? yield* this.loadUntilDecided(compare, of)
+        : yield* this.loadWholeSpan(of);
     if (foundKeys.length === 0) return compare.kind !== 'value' && numberCompareHolds(compare, undefined);
     for (const candidate of foundKeys) {
       if (this.isTooLarge) return false;
@@ -388,6 +397,16 @@ export class TransactionPlan implements Prefetch {
     const load = yield* this.load(span, {});
     this.isSpanTooLarge ||= load.isTooLarge;
     return load;
+  }
+
+  /** Each contender for a lock tests whether its queue is empty, and all other writes wait meanwhile. */
+  private *loadUntilDecided(compare: CompareNumber, span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {
+    const start = new RangePrefetch(this.memtables, span, { keysMax: shortCompareKeysMax });
+    yield* this.runPrefetch(start);
+    if (start.isTooLarge && start.foundKeys.every(({ latestMeta }) => numberCompareHolds(compare, latestMeta)))
+      return yield* this.loadWholeSpan(span);
+    for (const { key } of start.foundKeys) this.keyCounter.countKey(key);
+    return start;
   }
 
   private *loadBulkDeleteSpan(span: KeySpan): Generator<PendingFetch, RangePrefetch, void> {

@@ -32,6 +32,7 @@ export const transaction: OperationRule<TransactionOperation> = {
       context.principal,
       new TransactionKeyCounter(isDistinct),
       bulkLimitsForLevel(context.formatLevel, formatSupport.commandLevels),
+      formatSupport.commandLevels.shortCompares <= context.formatLevel,
     );
     return context.prefetch.nextFetch();
   },
