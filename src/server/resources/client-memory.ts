@@ -2,21 +2,32 @@
 // the worst case, so beyond that estimate the process's actual memory decides.
 
 import { readFileSync } from 'node:fs';
+import { capHeapGrowth } from './heap-growth.js';
 
 /** The rest is left for garbage, and for the streams that admitted clients have yet to open. */
 const usedShareMax = 3 / 4;
+/**
+ * Refused clients dial again, and each dial leaves garbage. From this many clients on, garbage is therefore collected before
+ * it can fill the free memory. The heap gets a share of that, because a connection holds more memory outside the heap.
+ */
+const crowdClientsMin = 500;
+const heapShareOfFreeMemory = 1 / 6;
 
 /** `assuredCount` clients are always admitted. The result takes the number of connected clients. */
 export function createClientMemoryCheck(
   assuredCount: number,
   limitBytes: number,
   readUsedBytes: () => number = readAnonymousBytes,
+  capGarbage: (bytesMax: number) => void = capHeapGrowth,
 ): (clientCount: number) => boolean {
   // Freed memory is rarely returned to the system, so a client that leaves must make room without a lower reading.
   let countAtShortage = Infinity;
   return (clientCount) => {
+    const isCrowd = clientCount >= Math.min(crowdClientsMin, assuredCount);
+    const usedBytes = isCrowd ? readUsedBytes() : 0;
+    capGarbage(isCrowd ? heapShareOfFreeMemory * (limitBytes - usedBytes) : Infinity);
     if (clientCount < assuredCount) return true;
-    if (readUsedBytes() < usedShareMax * limitBytes) countAtShortage = Infinity;
+    if (usedBytes < usedShareMax * limitBytes) countAtShortage = Infinity;
     else if (countAtShortage === Infinity) countAtShortage = clientCount;
     return clientCount < countAtShortage;
   };

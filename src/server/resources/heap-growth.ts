@@ -5,13 +5,16 @@
 // that default, a workload of large values causes a full collection every few requests, costing a third of all CPU
 // time, and a workload of small values uses more memory than needed. See server/resources/README.md.
 
-import { setFlagsFromString } from 'node:v8';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
 /**
  * The heap may grow to three times the live size, so that young-generation collections free dead buffers
  * before a full collection is due.
  */
 const heapGrowingPercent = 200;
+const heapGrowingPercentMin = 10;
+/** `undefined` unless `limitHeapGrowth` has set the flag. */
+let currentPercent: number | undefined;
 
 /**
  * V8 collects the young generation when its buffers take a multiple of this size: 32 MiB with this value, which is that
@@ -25,10 +28,22 @@ const youngCapacityMiB = 8;
  * the command line of `node`, takes precedence.
  */
 export function limitHeapGrowth(nodeFlags: readonly string[]): void {
-  const setDefault = (name: string, value: number): void => {
-    if (nodeFlags.some((flag) => flag.replaceAll('_', '-').startsWith(name))) return;
+  const setDefault = (name: string, value: number): boolean => {
+    if (nodeFlags.some((flag) => flag.replaceAll('_', '-').startsWith(name))) return false;
     setFlagsFromString(`${name}=${value}`);
+    return true;
   };
-  setDefault('--heap-growing-percent', heapGrowingPercent);
+  if (setDefault('--heap-growing-percent', heapGrowingPercent)) currentPercent = heapGrowingPercent;
   if (process.versions.node.startsWith('24.')) setDefault('--scavenger-max-new-space-capacity-mb', youngCapacityMiB);
+}
+
+/**
+ * From the next full collection on, the heap grows by about `bytesMax` at most between two of them. `Infinity` restores
+ * the usual factor. It has no effect in a process that chooses its own.
+ */
+export function capHeapGrowth(bytesMax: number): void {
+  if (currentPercent === undefined) return;
+  const fitting = bytesMax === Infinity ? Infinity : Math.round((100 * bytesMax) / getHeapStatistics().used_heap_size);
+  const percent = Math.max(heapGrowingPercentMin, Math.min(heapGrowingPercent, fitting));
+  if (percent !== currentPercent) setFlagsFromString(`--heap-growing-percent=${(currentPercent = percent)}`);
 }
