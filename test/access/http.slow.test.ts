@@ -66,8 +66,10 @@ test('a service name in Host is accepted only with a valid token, or for a login
 test("a lock's shared scan shows nothing to a user who may read only its own key", async () => {
   await admin.access.putRole({ name: 'narrow', grants: [{ prefix: 'narrow/1', read: true, write: true }] });
   await admin.access.putUser({ name: 'narrow', roles: ['narrow'] });
-  const request = () => http.post('/locks', { name: 'narrow', lease: 1 }, certificate('narrow'));
+  const lock = await admin.lock('narrow');
+  const request = () => http.post('/locks', { name: 'narrow', lease: 1, waitMs: 0 }, certificate('narrow'));
   for (const { status } of await Promise.all([request(), request(), request()])) expect(status).toBe(403);
+  await lock.release();
   await admin.access.removeUser('narrow');
   await admin.access.removeRole('narrow');
 });

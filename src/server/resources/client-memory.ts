@@ -18,14 +18,13 @@ export function createClientMemoryCheck(
   assuredCount: number,
   limitBytes: number,
   readUsedBytes: () => number = readAnonymousBytes,
-  capGarbage: (bytesMax: number) => void = capHeapGrowth,
 ): (clientCount: number) => boolean {
   // Freed memory is rarely returned to the system, so a client that leaves must make room without a lower reading.
   let countAtShortage = Infinity;
   return (clientCount) => {
     const isCrowd = clientCount >= Math.min(crowdClientsMin, assuredCount);
     const usedBytes = isCrowd ? readUsedBytes() : 0;
-    capGarbage(isCrowd ? heapShareOfFreeMemory * (limitBytes - usedBytes) : Infinity);
+    capHeapGrowth(isCrowd ? heapShareOfFreeMemory * (limitBytes - usedBytes) : Infinity);
     if (clientCount < assuredCount) return true;
     if (usedBytes < usedShareMax * limitBytes) countAtShortage = Infinity;
     else if (countAtShortage === Infinity) countAtShortage = clientCount;
