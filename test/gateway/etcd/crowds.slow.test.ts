@@ -72,3 +72,16 @@ test.each(['native', 'HTTP', 'etcd'] as const)('frequent renewals through the %s
   await untilVirtual(cluster, () => doneCount + stream.responses.length === 200);
   expect(backend.status().status.commitIndex - before).toBeLessThan(60);
 });
+
+test('listings that share a scan share their response only if it is the same', async () => {
+  await Promise.all(Array.from({ length: 200 }, (_, at) => node.put(`services/${100 + at}`, 'address')));
+  const all = { key: 'services/', range_end: 'services0' };
+  const max_mod_revision = (await node.call('KV.Range', { key: 'services/249' })).kvs[0]?.mod_revision;
+  const serve = vi.spyOn(node.server, 'serveUnary');
+  const requests = [all, all, { ...all, max_mod_revision }, { ...all, keys_only: true }];
+  const responses = await Promise.all(requests.map((request) => node.call('KV.Range', request)));
+  expect(responses.map(({ kvs }) => pairs(kvs).at(-1))).toEqual(
+    ['299=address', '299=address', '249=address', '299='].map((pair) => `services/${pair}`),
+  );
+  expect(new Set(serve.mock.settledResults.map(({ value }) => value as unknown)).size).toBe(3);
+});

@@ -3,7 +3,7 @@
 // A call that was dispatched never ends with REFUSED_STREAM, because gRPC clients repeat such calls by
 // themselves and a write would be applied twice.
 
-import { joinSmallParts, sharedEncodingBytesMin } from '../../../base/sharing.js';
+import { createObjectCache, joinSmallParts, sharedEncodingBytesMin } from '../../../base/sharing.js';
 import { encodeHeaderBlock } from '../../../http2/hpack.js';
 import type { Http2Stream, StreamListener } from '../../../http2/stream.js';
 import { RequestReservation, uncountedRequestBytesMax, type RequestBudget } from '../../../transport/request-budget.js';
@@ -46,6 +46,8 @@ export function rejectStream(stream: Http2Stream, error: EtcdError): void {
 function encodeErrorTrailers({ code, message }: EtcdError): Buffer {
   return encodeHeaderBlock({ 'grpc-status': String(code), 'grpc-message': encodeStatusMessage(message) });
 }
+
+const getFrame = createObjectCache<Response, Buffer>();
 
 export class GrpcExchange implements ResponseStream<Response>, StreamListener {
   readonly call: EtcdCall;
@@ -191,11 +193,17 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
       );
       if (result instanceof ChunkedResponse) await this.sendChunkedResponse(result);
       else if (this.call.reservedMemoryBytes >= largeResponseBytes) await this.sendLarge(result);
+      else if (this.call.reservedMemoryBytes >= sharedEncodingBytesMin) this.sendShared(result);
       else this.send(result);
     } catch (error) {
       status = toEtcdError(error);
     }
     this.onHandlerEnded(status);
+  }
+
+  /** Calls that get the same response object write the same buffer. */
+  private sendShared(response: Response): void {
+    if (!this.stream.hasEnded) this.write(getFrame(response, () => encodeFrame(methods[this.name].response, response)));
   }
 
   private async serveStream(requests: RequestQueue<Request>): Promise<void> {

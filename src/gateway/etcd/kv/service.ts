@@ -20,6 +20,7 @@ import {
   type RangeResponse,
 } from './range.js';
 import { streamRange } from './range-stream.js';
+import { buildSharedRangeResponse } from './shared-listings.js';
 import { runTxn } from './txn.js';
 import { readLatest, ReadView } from './view.js';
 import {
@@ -64,7 +65,7 @@ export class KvService {
       const isChunked = call.acceptsChunks && call.reservedMemoryBytes >= bufferedResultBytesMax;
       return isChunked
         ? buildChunkedResponse(header, request, result, view)
-        : buildRangeResponse(header, request, result);
+        : buildSharedRangeResponse(header, request, result);
     });
   }
 
