@@ -73,7 +73,7 @@ export const readLevelMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/engine/seen-revision.ts',
-        find: '    return { ...request, minRevision: this.highestRevision };\n',
+        find: '    return { ...request, minRevision };\n',
         replace: '    return request;\n',
       },
     ],

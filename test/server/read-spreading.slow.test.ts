@@ -50,7 +50,13 @@ async function startFleet({ clientCount = 9, options = {} as ReadOptions, limits
     }
   };
   const eventCount = (kind: 'readsSpread' | 'readsReturned') => nodeOf(cluster, leader).eventCounts.countFor(kind);
-  return { cluster, leader, first, second, names, load, count, serving, delay, setLimits, eventCount };
+  /** Keeps a node from applying entries, as a slow read from its store does, until the result is called. */
+  const stall = (name: string) => {
+    const applier = nodeOf(cluster, name)['replica']?.['applier'] ?? expect.fail();
+    applier['beginFetch']();
+    return () => applier['endFetch'](undefined);
+  };
+  return { cluster, leader, first, second, names, clients, load, count, serving, delay, stall, setLimits, eventCount };
 }
 
 type Fleet = Awaited<ReturnType<typeof startFleet>>;
@@ -140,4 +146,20 @@ test('after a failover, the new leader spreads the reads', async () => {
   cluster.kill(leader);
   expect(await serving(2_000)).toEqual([false, true, true]);
   expect(load.slowestMs).toBeLessThan(500);
+});
+
+test('a weaker read at a revision that a follower has returned waits for the leader to apply it', async () => {
+  const { cluster, leader, clients, serving, stall } = await startFleet();
+  expect(await serving(1_000)).toEqual(everyMember);
+  const resume = stall(leader);
+  const written = clients[0]?.put('a/1', 'new');
+  await cluster.advance(100);
+  const values = clients.map(async (kv) => {
+    const { revision } = await kv.getWithRevision('a/1');
+    return kv.get('a/1', { revision, consistency: 'serializable' }).then((entry) => entry?.text(), String);
+  });
+  await cluster.advance(200);
+  resume();
+  await written;
+  expect(await Promise.all(values)).toEqual(clients.map(() => 'new'));
 });

@@ -23,10 +23,14 @@ export class SeenRevisionTracker {
     if (revision > this.highestRevision) this.highestRevision = revision;
   }
 
-  /** Adds `minRevision` to a request. Reads at a fixed revision and linearizable reads do not need it. */
+  /**
+   * Adds `minRevision` to a weaker read. One at a fixed revision waits only for that revision, and only if it is known
+   * to exist. Even the leader may not yet have applied a revision that a follower has returned.
+   */
   withMinRevision(request: EngineRequest): EngineRequest {
     if (!('minRevision' in request) || request.consistency.kind === 'linearizable') return request;
-    if (request.revision > 0 || request.minRevision >= this.highestRevision) return request;
-    return { ...request, minRevision: this.highestRevision };
+    const minRevision = request.revision > 0 ? request.revision : this.highestRevision;
+    if (minRevision > this.highestRevision || request.minRevision >= minRevision) return request;
+    return { ...request, minRevision };
   }
 }
