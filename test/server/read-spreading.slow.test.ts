@@ -118,6 +118,13 @@ test('a follower that becomes slow for its clients loses their reads', async () 
   expect(await serving(1_000, 3_000)).toEqual(withoutFirst);
 });
 
+test('a follower that becomes slow for the leader also loses the reads that clients do not time', async () => {
+  const { serving, delay, first, leader } = await startFleet({ options: { minRevision: 1 } });
+  expect(await serving(1_000)).toEqual(everyMember);
+  delay(first, [leader], 150);
+  expect(await serving(3_000)).toEqual(withoutFirst);
+});
+
 test.each([
   ['is killed', 100, ({ cluster, first }: Fleet) => cluster.kill(first)],
   ['hangs', 600, ({ cluster, first }: Fleet) => cluster.pause(first)],

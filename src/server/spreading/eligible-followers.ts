@@ -10,6 +10,8 @@ const lagHeartbeatsMax = 3;
 const recoveryHeartbeats = 30;
 /** A follower is distant if its round trip exceeds twice that of the nearest one by this much. */
 const distanceToleranceMs = 10;
+/** Serving reads may lengthen a round trip, but not by this much. Clients time only their gets, so they may not notice. */
+const slownessToleranceMs = 100;
 
 export interface ReplicationSample {
   readonly commitIndex: LogIndex;
@@ -23,19 +25,20 @@ export class EligibleFollowers {
 
   /**
    * Call it once per heartbeat. Counting heartbeats instead of time keeps a pause of the leader from excluding all
-   * followers. Distance does not exclude one that is `inUse`, because its reads lengthen its round trip.
+   * followers. One that is `inUse` is exempt from `distanceToleranceMs`, because its reads lengthen its round trip.
    */
   choose(now: ReplicationSample, inUse: readonly NodeId[], isAvailable: (peer: NodeId) => boolean): NodeId[] {
     if (this.samples.push(now) <= lagHeartbeatsMax) return [];
     const earlier = this.samples.shift() ?? now;
+    const nearestMs = Math.min(...now.followers.map(({ roundTripMs = Infinity }) => roundTripMs));
     this.recoveryCountdowns = new Map(
-      now.followers.map(({ peer, matchIndex, lastContactMs }) => {
+      now.followers.map(({ peer, matchIndex, lastContactMs, roundTripMs = 0 }) => {
         const isSilent = earlier.followers.some((then) => then.peer === peer && then.lastContactMs === lastContactMs);
-        const isHealthy = !isSilent && matchIndex >= earlier.commitIndex && isAvailable(peer);
+        const isSlow = roundTripMs > 2 * nearestMs + slownessToleranceMs;
+        const isHealthy = !isSilent && !isSlow && matchIndex >= earlier.commitIndex && isAvailable(peer);
         return [peer, isHealthy ? Math.max(0, (this.recoveryCountdowns.get(peer) ?? 0) - 1) : recoveryHeartbeats];
       }),
     );
-    const nearestMs = Math.min(...now.followers.map(({ roundTripMs = Infinity }) => roundTripMs));
     return now.followers
       .filter(({ peer }) => this.recoveryCountdowns.get(peer) === 0)
       .filter(
