@@ -44,7 +44,12 @@ const gauges: readonly KitGauge[] = [
     figure: 'oldestReadyAgeMs',
     read: ({ oldestReadyAgeMs }) => oldestReadyAgeMs / 1_000,
   },
-  { name: 'waiting', help: 'Tasks that wait for their ordering key.', read: ({ waiting }) => waiting },
+  {
+    name: 'waiting',
+    help: 'Tasks that wait for their ordering key.',
+    figure: 'waiting',
+    read: ({ waiting }) => waiting,
+  },
   {
     name: 'oldest_waiting_age_seconds',
     help: 'The longest that a task has waited for its ordering key.',

@@ -43,6 +43,7 @@ export async function summarizeQueue(
     ['blocked', blocked],
     ['oldestReadyAgeMs', oldest],
     ['overdueSchedules', overdue],
+    ['waiting', readyWaiters],
     ['oldestWaitingAgeMs', keyWaits.all],
     ['busyKeyAgeMs', keyWaits.busy],
   ];

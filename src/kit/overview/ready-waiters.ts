@@ -10,6 +10,7 @@ import type { TaskQueueEntry } from '../task/records.js';
 
 export interface ReadyWaiters {
   readonly count: number;
+  readonly isTruncated: boolean;
   readonly firstByOrderingKey: ReadonlyMap<string, Entry>;
   /** For each partition that begins with such tasks, the key of the last of those. */
   readonly lastLeadingKeyByPartition: ReadonlyMap<string, string>;
@@ -17,6 +18,7 @@ export interface ReadyWaiters {
 
 export const noReadyWaiters: ReadyWaiters = {
   count: 0,
+  isTruncated: false,
   firstByOrderingKey: new Map(),
   lastLeadingKeyByPartition: new Map(),
 };
@@ -30,7 +32,8 @@ export async function findReadyWaiters(kv: Kvorum, layout: TaskKeys, limit: numb
   const lastLeadingKeyByPartition = new Map<string, string>();
   const partitionsWithReadyTask = new Set<string>();
   let count = 0;
-  for await (const entry of kv.range({ prefix: layout.ready, limit })) {
+  const entries = await kv.range({ prefix: layout.ready, limit }).all();
+  for (const entry of entries) {
     const partition = entry.keyText.slice(0, -stampLength);
     const queueEntry = tryParseRecord<TaskQueueEntry>(entry.value, { id: 'string' });
     if (queueEntry === undefined || !needsOrderingKey(queueEntry) || !heldKeys.has(queueEntry.key)) {
@@ -41,5 +44,6 @@ export async function findReadyWaiters(kv: Kvorum, layout: TaskKeys, limit: numb
     if (!firstByOrderingKey.has(queueEntry.key)) firstByOrderingKey.set(queueEntry.key, entry);
     if (!partitionsWithReadyTask.has(partition)) lastLeadingKeyByPartition.set(partition, entry.keyText);
   }
-  return { count, firstByOrderingKey, lastLeadingKeyByPartition };
+  const isTruncated = counters.length === limit || entries.length === limit;
+  return { count, isTruncated, firstByOrderingKey, lastLeadingKeyByPartition };
 }

@@ -8,6 +8,7 @@ export type TruncatedFigure =
   | 'oldestReadyAgeMs'
   | 'overdueSchedules'
   | 'workers'
+  | 'waiting'
   | 'oldestWaitingAgeMs'
   | 'busyKeyAgeMs';
 

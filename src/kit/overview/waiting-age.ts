@@ -26,7 +26,7 @@ export async function measureKeyWaits(
   const waitersByKey = await readFirstWaiters(kv, layout, keysMax);
   for (const [key, entry] of readyWaiters.firstByOrderingKey)
     if (waitersByKey.size <= keysMax && !waitersByKey.has(key)) waitersByKey.set(key, entry);
-  const isCutShort = waitersByKey.size > keysMax;
+  const isCutShort = waitersByKey.size > keysMax || readyWaiters.isTruncated;
   // Many keys with sleeping holders must not hide a busy one.
   if (isCutShort) await addWaitersOfRunningTasks(kv, layout, keysMax, waitersByKey);
   const budget = { keysLeft: scannedMax };

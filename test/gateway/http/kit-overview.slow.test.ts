@@ -9,7 +9,7 @@ import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../
 import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
 import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../src/kit/overview/discovery.js';
-import { noReadyWaiters } from '../../../src/kit/overview/ready-waiters.js';
+import { findReadyWaiters, noReadyWaiters } from '../../../src/kit/overview/ready-waiters.js';
 import { measureKeyWaits } from '../../../src/kit/overview/waiting-age.js';
 import { TaskKeys } from '../../../src/kit/task/layout.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
@@ -144,7 +144,9 @@ test('at the running limit, the tasks behind an ordering key count as waiting', 
     waiting: 3,
     oldestWaitingAgeMs: ageMs,
     busyKeyAgeMs: ageMs,
+    truncated: [],
   });
+  expect(await findReadyWaiters(kv, new TaskKeys('jobs/'), 2)).toMatchObject({ isTruncated: true });
   await worker.close({ graceMs: 0 });
 });
 

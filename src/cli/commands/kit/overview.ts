@@ -12,7 +12,7 @@ import { addClientFlags, withClient, type ClientFlags } from '../../terminal/opt
 import { alignColumns, printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { parsePrefix } from './shared.js';
 
-type Figure = TruncatedFigure | 'dead' | 'running' | 'delayed' | 'overdueTasks' | 'waiting';
+type Figure = TruncatedFigure | 'dead' | 'running' | 'delayed' | 'overdueTasks';
 
 const columns: readonly (readonly [title: string, figure: Figure])[] = [
   ['ready', 'ready'],
