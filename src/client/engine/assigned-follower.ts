@@ -7,10 +7,12 @@ import { isEligibleForRead, isSlower, type ReadCandidate } from './read-stats.js
 
 /** By how much the follower's ping time may exceed the leader's. */
 const extraDistanceMsMax = 5;
+/** Load can only lengthen a ping, so the best of this many counts. */
+const pingsMax = 3;
 /** One slow get may be a garbage collection, so it takes this many in a row to leave the follower. */
 const slowGetsMax = 3;
 /** The pause before the next attempt doubles between these limits, until an attempt lasts for `stableAttemptMs`. */
-const pauseMsMin = 1_000;
+const pauseMsMin = 250;
 const pauseMsMax = 60_000;
 const stableAttemptMs = 30_000;
 /** Only gets are timed, so a client that sends none compares the ping times again after this long. */
@@ -21,6 +23,7 @@ interface Attempt<Node> {
   readonly startedAtMs: number;
   /** The follower has responded to a ping, and is near. */
   isAccepted: boolean;
+  pingCount: number;
   slowGetCount: number;
   checkedAtMs: number;
 }
@@ -46,12 +49,13 @@ export class AssignedFollower<Node extends ReadCandidate> {
     const { node } = attempt;
     if (!isEligibleForRead(node, request, nowMs) || isSlow(attempt, leader)) return this.pause(attempt, nowMs);
     if (!attempt.isAccepted) {
-      if (!node.hasLatencySince(attempt.startedAtMs) || !leader.hasLatencySince(attempt.startedAtMs)) {
-        node.probeLiveness(nowMs);
-        leader.probeLiveness(nowMs);
+      if (attempt.pingCount > 0 && (node.isAwaitingPong || leader.isAwaitingPong)) return undefined;
+      if (attempt.pingCount === 0 || node.latencyMs > leader.latencyMs + extraDistanceMsMax) {
+        if (attempt.pingCount++ === pingsMax) return this.pause(attempt, nowMs);
+        node.measureLatency(nowMs);
+        if (attempt.pingCount === 1) leader.measureLatency(nowMs);
         return undefined;
       }
-      if (node.latencyMs > leader.latencyMs + extraDistanceMsMax) return this.pause(attempt, nowMs);
       attempt.isAccepted = true;
       attempt.checkedAtMs = nowMs;
     } else if (nowMs - attempt.checkedAtMs >= uncheckedMsMax) {
@@ -64,7 +68,7 @@ export class AssignedFollower<Node extends ReadCandidate> {
   private beginAttempt(nodes: ReadonlyMap<string, Node>, nowMs: number): Attempt<Node> | undefined {
     for (const node of nodes.values()) {
       if (node.nodeId === this.followerId && node.state === 'ready')
-        return { node, startedAtMs: nowMs, isAccepted: false, slowGetCount: 0, checkedAtMs: nowMs };
+        return { node, startedAtMs: nowMs, isAccepted: false, pingCount: 0, slowGetCount: 0, checkedAtMs: nowMs };
     }
     return undefined;
   }

@@ -100,6 +100,7 @@ export class Connection implements LinkOwner, RequestConnection {
   assignedFollowerId: string | undefined = undefined;
   /** Round-trip time; smoothed when it rises. */
   latencyMs = Infinity;
+  isAwaitingPong = false;
   outstandingReadCount = 0;
   readonly readStats: ReadStats;
   readonly clusterTime: ClusterTime;
@@ -121,7 +122,6 @@ export class Connection implements LinkOwner, RequestConnection {
    * was delayed behind many responses.
    */
   private pingId = 0;
-  private latencyMeasuredAtMs = -Infinity;
   private blockedUntilMs = -Infinity;
   /** The link rejected the last message: its buffer is full, or it is closing. */
   private isSendBlocked = false;
@@ -194,11 +194,6 @@ export class Connection implements LinkOwner, RequestConnection {
 
   hasReceivedSince(sinceMs: number): boolean {
     return this.liveness.hasReceivedSince(sinceMs);
-  }
-
-  /** Whether `latencyMs` includes a pong that arrived after this time. */
-  hasLatencySince(sinceMs: number): boolean {
-    return this.latencyMeasuredAtMs > sinceMs;
   }
 
   /** Dials immediately if the connection is down or parked. */
@@ -313,6 +308,11 @@ export class Connection implements LinkOwner, RequestConnection {
   /** Pings now, to check liveness and measure latency. */
   probeLiveness(nowMs: number): void {
     if (this.state === 'ready') this.liveness.probe(nowMs);
+  }
+
+  /** Like `probeLiveness`, but also pings right after a pong. */
+  measureLatency(nowMs: number): void {
+    if (this.state === 'ready' && !this.isAwaitingPong) this.liveness.ping(nowMs);
   }
 
   /** Sends the buffered frames, in messages near the target size. */
@@ -438,10 +438,8 @@ export class Connection implements LinkOwner, RequestConnection {
       }
       case 'pong': {
         const roundTripMs = this.liveness.roundTripMs(nowMs);
-        if (roundTripMs !== undefined && frame.requestId === this.pingId) {
-          this.recordLatency(roundTripMs);
-          this.latencyMeasuredAtMs = nowMs;
-        }
+        if (frame.requestId === this.pingId) this.isAwaitingPong = false;
+        if (roundTripMs !== undefined && frame.requestId === this.pingId) this.recordLatency(roundTripMs);
         this.clusterTime.onPong(frame);
         return;
       }
@@ -525,6 +523,7 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   private ping(nowMs: number): void {
+    this.isAwaitingPong = true;
     this.pingId = this.context.nextRequestId();
     this.outbox.add({ kind: 'ping', requestId: this.pingId }, undefined, 0);
     this.flush(nowMs);
@@ -570,6 +569,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.blockedUntilMs = -Infinity;
     this.isSendBlocked = false;
     this.isRelaying = false;
+    this.isAwaitingPong = false;
   }
 
   /** Returns the back-off. */

@@ -113,7 +113,7 @@ export class LivenessMonitor {
     this.ping(nowMs);
   }
 
-  private ping(nowMs: number): void {
+  ping(nowMs: number): void {
     this.pingedAtMs = nowMs;
     this.checkTimer.set(nowMs + this.context.limits.pongTimeoutMs);
     this.owner.ping(nowMs);

@@ -94,7 +94,8 @@ export interface ReadCandidate {
   readonly readStats: ReadStats;
   probeLiveness(nowMs: number): void;
   hasReceivedSince(sinceMs: number): boolean;
-  hasLatencySince(sinceMs: number): boolean;
+  readonly isAwaitingPong: boolean;
+  measureLatency(nowMs: number): void;
 }
 
 export function isEligibleForRead(node: ReadCandidate, request: PendingRequest, nowMs: number): boolean {
