@@ -31,6 +31,8 @@ const handshakeSizeStepBytes = 200;
 const uncertainListTtlMs = 3_600_000;
 
 const certificatesBySocket = new WeakMap<TLSSocket, PeerCertificates>();
+/** The DER bytes, in Latin-1, that replace an entry of `certificatesBySocket`. The leaf is first. */
+const packedCertificatesBySocket = new WeakMap<TLSSocket, readonly string[]>();
 /** The least recently used list is first. All scopes of the process share the limit, as they share the leak. */
 const listsByHandshake = new Map<string, RememberedList>();
 let rememberedBytes = 0;
@@ -40,7 +42,7 @@ let isReadingLeaky: boolean | undefined;
 
 /** The peer's own certificate, which need not be trusted. */
 export function readPeerLeaf(socket: TLSSocket): X509Certificate | undefined {
-  const known = certificatesBySocket.get(socket);
+  const known = findKnown(socket);
   if (known !== undefined) return known.leaf;
   const raw = (socket.getPeerCertificate() as Partial<DetailedPeerCertificate> | null | undefined)?.raw;
   return raw === undefined ? undefined : new X509Certificate(raw);
@@ -59,9 +61,32 @@ export function createListScope(): number {
  * only after OpenSSL has accepted the chain, because each new chain may leak.
  */
 export function readPeerCertificates(socket: TLSSocket, scope = 0, nowMs = Date.now()): PeerCertificates | undefined {
-  const peer = certificatesBySocket.get(socket) ?? readOrRecall(socket, scope, nowMs);
+  const peer = findKnown(socket) ?? readOrRecall(socket, scope, nowMs);
   if (peer !== undefined) certificatesBySocket.set(socket, peer);
   return peer;
+}
+
+/**
+ * Keeps only the bytes of the certificates that were read, until they are needed again. A parsed certificate is freed by the
+ * garbage collector and not with its socket, so those of thousands of clients that had left would be freed in one long pause.
+ */
+export function packPeerCertificates(socket: TLSSocket): void {
+  const peer = certificatesBySocket.get(socket);
+  if (peer === undefined) return;
+  const packed = [peer.leaf, ...peer.presentedCertificates].map(({ raw }) => raw.toString('latin1'));
+  packedCertificatesBySocket.set(socket, packed);
+  certificatesBySocket.delete(socket);
+}
+
+function findKnown(socket: TLSSocket): PeerCertificates | undefined {
+  const parsed = certificatesBySocket.get(socket);
+  if (parsed !== undefined) return parsed;
+  const [leaf, ...presentedCertificates] = packedCertificatesBySocket.get(socket)?.map(unpackCertificate) ?? [];
+  return leaf === undefined ? undefined : { leaf, presentedCertificates };
+}
+
+function unpackCertificate(text: string): X509Certificate {
+  return new X509Certificate(Buffer.from(text, 'latin1'));
 }
 
 /** Call it when the trusted CAs or the deny list change, because peers may have changed their lists for that. */
@@ -98,7 +123,7 @@ function readOrRecall(socket: TLSSocket, scope: number, nowMs: number): PeerCert
   const known = listsByHandshake.get(handshake);
   if (known !== undefined && nowMs < known.untilMs) {
     remember(handshake, known);
-    const presentedCertificates = known.certificates.map((text) => new X509Certificate(Buffer.from(text, 'latin1')));
+    const presentedCertificates = known.certificates.map(unpackCertificate);
     return { leaf: new X509Certificate(leaf), presentedCertificates };
   }
   const peer = readCompleteList(socket);

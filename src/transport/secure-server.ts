@@ -7,7 +7,7 @@ import type { Server as NetServer, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { EventReporter } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
-import { preserveClientCertificates } from '../certificates/peer-certificates.js';
+import { packPeerCertificates, preserveClientCertificates } from '../certificates/peer-certificates.js';
 import type { TransportEvent } from './events.js';
 import { HandshakeQueue } from './handshakes.js';
 import { rejectConnection } from './http.js';
@@ -33,7 +33,7 @@ const plaintextMessage =
   'this address speaks TLS, but the request was plaintext: kvorum clients need ca, cert and key (KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY), members need tls in their cluster file, and other tools need https://';
 
 /**
- * Certificates re-verified per event-loop tick. Each takes half a millisecond, and there may be thousands.
+ * Certificates re-verified per event-loop tick. Each takes about a millisecond, and there may be thousands.
  */
 const reverifyBatchSize = 8;
 
@@ -106,6 +106,7 @@ export class SecureServer {
     const { authenticator, report } = this.options;
     const end = from + reverifyBatchSize;
     const lost = sockets.slice(from, end).filter((socket) => !authenticator.isStillTrusted(socket));
+    sockets.slice(from, end).forEach(packPeerCertificates);
     for (const socket of lost) socket.destroy();
     const sum = closed + lost.length;
     if (end < sockets.length) setImmediate(() => this.closeUntrusted(sockets, end, sum));
@@ -175,6 +176,7 @@ export class SecureServer {
       rejectConnection(socket, 403, message, code);
       return;
     }
+    packPeerCertificates(socket);
     this.openSockets.add(socket);
     socket.once('close', () => this.openSockets.delete(socket));
     this.options.onVerified(socket, serve);

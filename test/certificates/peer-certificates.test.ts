@@ -7,6 +7,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { PeerCertificates } from '../../src/certificates/chain.js';
 import {
   preserveClientCertificates,
+  packPeerCertificates,
   readPeerCertificates,
   readPeerLeaf,
 } from '../../src/certificates/peer-certificates.js';
@@ -52,6 +53,9 @@ test.each([undefined, '26.8.0'])('both sides get exactly what was sent, every ti
     for (const socket of await handshake(sent, version)) {
       expect(readPeerLeaf(socket)?.toString()).toBe(sent[0]?.pem);
       expect(listOf(readPeerCertificates(socket))).toBe(pemOf(...sent));
+      expect(listOf(readPeerCertificates(socket))).toBe(pemOf(...sent));
+      packPeerCertificates(socket);
+      expect(readPeerLeaf(socket)?.toString()).toBe(sent[0]?.pem);
       expect(listOf(readPeerCertificates(socket))).toBe(pemOf(...sent));
     }
   }
