@@ -17,6 +17,8 @@ const resultsPerTickMax = 64;
 const pauseFactor = 3;
 const pauseMsMin = 30;
 const pauseMsMax = 250;
+/** A scan for one contender is subject to its user's limits, so the others wait for it only this long. */
+const singleScanWaitMsMax = 250;
 /** How often a scan may be overtaken by compaction. */
 const scanAttemptsMax = 8;
 
@@ -24,12 +26,15 @@ const scanAttemptsMax = 8;
 export interface ContenderRead {
   /** The caller must have checked that it may read the whole queue. */
   readonly principal: Principal;
+  /** For each page of a scan that is not shared. */
+  readonly timeoutMs?: number | undefined;
   readonly revision: Revision;
   readonly own: KeyRecord | undefined;
 }
 
 interface ScanRequest extends Arrival {
   readonly principal: Principal;
+  readonly timeoutMs: number;
   readonly minRevision: Revision;
   readonly resolve: (position: LockPosition) => void;
   readonly reject: (error: unknown) => void;
@@ -42,7 +47,7 @@ const requestsByBackend = new WeakMap<Backend, Map<string, ScanRequest[]>>();
 export function findLockPosition(
   backend: Backend,
   queue: LockQueue,
-  { principal, revision, own }: ContenderRead,
+  { principal, timeoutMs = pageTimeoutMs, revision, own }: ContenderRead,
 ): Promise<LockPosition> {
   const arrival = { key: own?.key ?? '', createRevision: own?.createRevision ?? Infinity };
   const requestsByQueue = requestsByBackend.get(backend) ?? new Map<string, ScanRequest[]>();
@@ -50,7 +55,7 @@ export function findLockPosition(
   return new Promise((resolve, reject) => {
     const id = `${queue.rules} ${queue.span.start}`;
     const requests = requestsByQueue.get(id) ?? [];
-    requests.push({ ...arrival, principal, minRevision: revision, resolve, reject });
+    requests.push({ ...arrival, principal, timeoutMs, minRevision: revision, resolve, reject });
     if (requestsByQueue.has(id)) return;
     requestsByQueue.set(id, requests);
     void serveRequests(backend, queue, requests, () => requestsByQueue.delete(id));
@@ -66,6 +71,10 @@ async function serveRequests(
   const { clock, timers } = backend.env;
   while (requests.length > 0) {
     const [batch, startMs] = [requests.splice(0).sort(compareArrivals), clock.nowMs()];
+    if (batch.length === 1) {
+      await serveSingleRequest(backend, queue, batch[0] as ScanRequest);
+      continue;
+    }
     const getPosition = await scanQueue(backend, queue, batch).catch((error: unknown) => ({ error }));
     const pauseMs = Math.min(pauseMsMax, Math.ceil(pauseFactor * (clock.nowMs() - startMs)));
     for (const [at, { resolve, reject }] of batch.entries()) {
@@ -73,9 +82,23 @@ async function serveRequests(
       else resolve(getPosition(at));
       if ((at + 1) % resultsPerTickMax === 0) await new Promise<void>((done) => timers.defer(done));
     }
-    if (batch.length > 1 && pauseMs >= pauseMsMin) await new Promise<void>((done) => timers.set(pauseMs, done));
+    if (pauseMs >= pauseMsMin) await new Promise<void>((done) => timers.set(pauseMs, done));
   }
   onIdle();
+}
+
+/** Resolves when the next scan may start. */
+function serveSingleRequest(backend: Backend, queue: LockQueue, request: ScanRequest): Promise<void> {
+  const { timers } = backend.env;
+  return new Promise((done) => {
+    const timer = timers.set(singleScanWaitMsMax, done);
+    void scanQueue(backend, queue, [request])
+      .then((getPosition) => request.resolve(getPosition(0)), request.reject)
+      .then(() => {
+        timers.clear(timer);
+        done();
+      });
+  });
 }
 
 async function scanQueue(
@@ -86,7 +109,8 @@ async function scanQueue(
 ): Promise<(index: number) => LockPosition> {
   const finder = new PositionFinder(queue, batch);
   // One user's token and limits must not decide for the others.
-  const principal = (batch.length === 1 ? batch[0]?.principal : undefined) ?? gatewayPrincipal;
+  const { principal, timeoutMs } =
+    batch.length === 1 ? (batch[0] as ScanRequest) : { principal: gatewayPrincipal, timeoutMs: pageTimeoutMs };
   const query = {
     kind: 'range',
     end: queue.span.end,
@@ -98,7 +122,7 @@ async function scanQueue(
   } as const;
   try {
     for (let [start, revision] = [queue.span.start, 0]; ;) {
-      const page = await backend.query({ ...query, start, revision }, { principal, timeoutMs: pageTimeoutMs });
+      const page = await backend.query({ ...query, start, revision }, { principal, timeoutMs });
       finder.add(page.records);
       revision ||= page.revision;
       const last = page.records.at(-1);

@@ -78,3 +78,22 @@ test('an HTTP lock finds its holder behind several pages of other keys', async (
     statuses.push((await http.post('/locks', { name: 'mixed', lease, waitMs: 10 })).status);
   expect(statuses).toEqual([200, 202, 200]);
 });
+
+test("a scan that waits for one caller's limits has that caller's timeout, and does not block the others", async () => {
+  const [limited, other] = [await grant(), await grant()];
+  const query = backend.query.bind(backend);
+  let stalled: { timeoutMs: number | undefined; resume: () => void } | undefined;
+  vi.spyOn(backend, 'query').mockImplementation(async (request, options) => {
+    if (request.kind === 'range' && stalled === undefined)
+      await new Promise<void>((resume) => (stalled = { timeoutMs: options.timeoutMs, resume }));
+    return query(request, options);
+  });
+  const waiting = http.post('/locks?timeoutMs=7000', { name: 'stalled', lease: limited, waitMs: 0 }, { node });
+  await untilVirtual(http.cluster, () => stalled !== undefined);
+  let isHeld = false;
+  void lock('HTTP', 'stalled', other).then((result) => (isHeld = result));
+  await untilVirtual(http.cluster, () => isHeld);
+  stalled?.resume();
+  expect((await waiting).status).toBe(409);
+  expect(stalled?.timeoutMs).toBe(7_000);
+});

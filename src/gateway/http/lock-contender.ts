@@ -22,12 +22,12 @@ export async function readLockPosition(
 ): Promise<LockPosition> {
   const [start, key] = [checkKey(`${contender.name}/`), checkKey(contender.key)];
   const span = { start, end: prefixEnd(start) };
-  const { principal } = options;
+  const { principal, timeoutMs } = options;
   const { revision, record: own } = await backend.query({ kind: 'get', key }, options);
   const rights = { operation: 'range', privilege: 'user', keys: [{ ...span, right: 'read' }] } as const;
   if (backend.isAccessEnabled() !== false)
     await backend.authorize({ principal, address: principal.address ?? '' }, rights);
-  const position = await findLockPosition(backend, { span, rules: 'native' }, { principal, revision, own });
+  const position = await findLockPosition(backend, { span, rules: 'native' }, { principal, timeoutMs, revision, own });
   // A repetition of the request may have written the key between the two reads.
   return position.holder?.key === key ? { ...position, own: position.holder, predecessor: undefined } : position;
 }
