@@ -14,6 +14,7 @@ function world() {
     slowestSyncMs: 0,
     responses: new Map<string, string>(),
     roundTripMs: 1,
+    pingMs: 1,
     down: new Set<string>(),
     from: new Map<string, string>(),
     addresses: new Map<string, string>(),
@@ -29,6 +30,7 @@ function world() {
     config: { raft },
     peers: {
       isUp: (peer: string) => !state.down.has(peer),
+      roundTripMs: () => state.pingMs,
       peerRemoteHost: (peer: string) => state.from.get(peer),
     },
     view: {
@@ -65,11 +67,18 @@ describe('the health monitor', () => {
 
   test('reports high latency to a follower, with the timeout setting', () => {
     const { state, monitor, events } = world();
-    Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 334 });
+    Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 334, pingMs: 334 });
     monitor.check();
     monitor.check();
     expect(events).toEqual([{ kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 }]);
     expect(monitor.warnings).toMatch(/high latency to node n2/);
+  });
+
+  test('does not advise longer timeouts after one pause of a follower', () => {
+    const { state, monitor, events } = world();
+    Object.assign(state, { role: 'leader', leaderId: 'n1', roundTripMs: 800 });
+    monitor.check();
+    expect(events).toEqual([]);
   });
 
   test('reports both addresses of a member that connects but cannot be dialed', () => {

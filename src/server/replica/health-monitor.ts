@@ -14,7 +14,7 @@ export interface HealthMonitorContext {
   readonly env: Pick<ReplicaContext['env'], 'clock' | 'report'>;
   readonly nodeId: NodeId;
   readonly config: Pick<ReplicaContext['config'], 'raft'>;
-  readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'peerRemoteHost'>;
+  readonly peers: Pick<ReplicaContext['peers'], 'isUp' | 'peerRemoteHost' | 'roundTripMs'>;
   readonly view: Pick<ReplicaContext['view'], 'addressOf' | 'members'>;
   readonly raft: Pick<
     Raft,
@@ -160,13 +160,15 @@ export class HealthMonitor {
   }
 
   private checkRoundTrips(): void {
-    const { env, config } = this.context;
+    const { env, config, peers } = this.context;
+    const { electionTimeoutMsMin } = config.raft;
     const now = this.highLatencyPeers();
     for (const peer of this.slowPeers) if (now.every((other) => other.peer !== peer)) this.slowPeers.delete(peer);
     for (const { peer, roundTripMs } of now) {
       if (this.slowPeers.has(peer)) continue;
+      // The event advises longer timeouts. One pause of a follower raises the average, but not the median of the pings.
+      if ((peers.roundTripMs(peer) ?? Infinity) <= longestFittingRoundTripMs(electionTimeoutMsMin)) continue;
       this.slowPeers.add(peer);
-      const { electionTimeoutMsMin } = config.raft;
       env.report({ kind: 'roundTripLong', peer, roundTripMs: Math.round(roundTripMs), electionTimeoutMsMin });
     }
   }
