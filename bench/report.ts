@@ -83,8 +83,7 @@ const failed: string[] = [];
 for (const name of names) {
   const { result, hasFailed } = measure(name);
   if (hasFailed) failed.push(name);
-  // The completed steps of a failed run are kept, unless they would replace an earlier run.
-  if (!hasFailed || !(name in results.runs)) results.runs[name] = result;
+  else results.runs[name] = result;
   write(resultsPath, await format(JSON.stringify(results), { ...manifest.prettier, parser: 'json' }));
 }
 for (const [path, text] of renderFiles(results)) write(path, text);
