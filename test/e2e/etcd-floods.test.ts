@@ -39,9 +39,11 @@ function memoryBytes(field: 'VmRSS' | 'VmHWM'): number {
 async function termsOfNodes(): Promise<unknown[]> {
   const everyNode = async () => {
     const { nodes } = await kvorum.client.status();
-    return nodes.every(({ reachable }) => reachable) && nodes.map((node) => node.reachable && node.term);
+    const terms = nodes.map((node) => node.reachable && node.term);
+    // A node that started late may not have heard from the first leader yet.
+    return terms.every((term) => term !== false && term === terms[0]) && terms;
   };
-  return until(everyNode, 'the status of every node');
+  return until(everyNode, 'the same term on every node');
 }
 
 function open(session: ClientHttp2Session, method: string): ClientHttp2Stream {
