@@ -1,0 +1,44 @@
+// Checks the published figures against those that `npm run bench:run -- report` has stored.
+
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { renderFiles } from '../../bench/report/pages.js';
+import { tables } from '../../bench/report/plan.js';
+import { assertSameSetup, incompleteRuns, resultsPath, type Results } from '../../bench/report/results.js';
+import { root } from './markdown.js';
+
+const read = (path: string): string => readFileSync(root + path, 'utf8');
+const results = JSON.parse(read(resultsPath)) as Results;
+
+test('every figure was measured with its planned command', () => {
+  expect(incompleteRuns(results)).toEqual([]);
+});
+
+test('the pages, the README and the chart show the stored figures', () => {
+  const files = renderFiles(results);
+  for (const [path, text] of files) expect(read(path), `${path}: run the report with --render`).toBe(text);
+  const allText = [...files.values()].join('');
+  const sections = ['setup', 'headlines', ...Object.keys(tables)];
+  expect(sections.filter((name) => !allText.includes(`<!-- generated: ${name} -->`))).toEqual([]);
+});
+
+test('the performance page has at most 1,500 words', () => {
+  expect(read('docs/performance.md').trim().split(/\s+/).length).toBeLessThanOrEqual(1_500);
+});
+
+test('a ratio is the median of the rounds, and above 1 for a higher rate or a shorter time', () => {
+  const samples = [
+    [10, 20, 90],
+    [40, 100, 30],
+  ];
+  const figures = { 'put: requests/s': samples, 'delete-part: seconds': samples };
+  const large = { command: 'large', seconds: 1, stealPercent: 0, figures };
+  const page = renderFiles({ ...results, runs: { large } }).get('docs/performance.md');
+  expect(page).toContain('| puts/s | 20 | 40 | 0.25 |');
+  expect(page).toContain(', s | 20 | 40 | 4.0 |');
+});
+
+test.each(['kvorum', 'node', 'etcd', 'machine'])('figures of another %s cannot be added', (field) => {
+  expect(() => assertSameSetup(results.setup, { ...results.setup })).not.toThrow();
+  expect(() => assertSameSetup(results.setup, { ...results.setup, [field]: 'other' })).toThrow(`are for ${field}`);
+});
