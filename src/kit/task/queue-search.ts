@@ -6,8 +6,8 @@ import type { Entry, RangeOptions } from '../../client/index.js';
 import { extractStamp, stampRevision } from '../common/stamps.js';
 import { firstStampOfRevision, prefixRangeEnd } from './layout.js';
 
-/** A probe reads several entries, so that a single wrong time does not mislead the search. */
-const probeSize = 5;
+/** Three entries are the fewest whose median ignores a single wrong time. */
+const probeSize = 3;
 const pageSizeMax = 1_024;
 
 export interface QueueSearch {
