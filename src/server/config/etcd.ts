@@ -29,7 +29,8 @@ export interface EtcdConfig {
   readonly progressMs?: number | undefined;
   /**
    * What a quiet watch of the JSON gateway receives every 15 seconds: a `space`, a `progress` notification, or `none`.
-   * `auto` sends a notification to Python's requests library, which etcd3gw uses, and a space to other clients. Default: `auto`.
+   * `auto` sends a notification to the user agents `python-requests`, `aiohttp` and `AnyEvent-HTTP`, and a space to
+   * other clients. Default: `auto`.
    */
   readonly jsonHeartbeat?: 'auto' | 'space' | 'progress' | 'none' | undefined;
 }

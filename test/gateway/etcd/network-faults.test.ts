@@ -101,6 +101,8 @@ test.each([
 
 test.each([
   [undefined, 'python-requests/2.28', 'now'],
+  [undefined, 'Python/3.11 aiohttp/3.8.4', 'now'],
+  [undefined, 'Mozilla/5.0 (compatible; U; AnyEvent-HTTP/2.25)', 'now'],
   ['progress', 'curl/8', 'the next revision'],
 ] as const)(
   'with the setting %s, a quiet JSON watch of %s from %s gets progress notifications',

@@ -44,6 +44,9 @@ const multipleRequestsError = new EtcdError(
   'invalid JSON request: this method takes one object',
 );
 
+/** The HTTP libraries of etcd3gw, async-etcd3gw and Net::Etcd, which send no user agent of their own. */
+const chunkParsingUserAgents = /\b(python-requests|aiohttp|AnyEvent-HTTP)\//;
+
 export class JsonGateway {
   private readonly server: EtcdServer;
   private readonly backend: Pick<Backend, 'env' | 'classifyClient'>;
@@ -88,12 +91,12 @@ export class JsonGateway {
   }
 
   /**
-   * APISIX takes a message that it did not request for lost data. etcd3gw ignores such a message, but parses each chunk
-   * as JSON and so fails on a space. It sends only the user agent of its HTTP library.
+   * APISIX takes a message that it did not request for lost data. A client that parses each chunk as JSON needs such
+   * a message, because it fails on a space.
    */
   private chooseHeartbeat({ headers }: ApiRequest): JsonHeartbeat {
     if (this.heartbeat !== 'auto') return this.heartbeat;
-    return String(headers['user-agent']).startsWith('python-requests/') ? 'progress' : 'space';
+    return chunkParsingUserAgents.test(String(headers['user-agent'])) ? 'progress' : 'space';
   }
 
   private createCall(request: ApiRequest): EtcdCall {
