@@ -5,6 +5,7 @@ import { runningJobs, signalJob } from '../../src/local/children/job.js';
 
 interface FakeProcess {
   environment: string;
+  sessionId?: number;
   /** The process is in execve(2) until its environment has been read this many times. */
   loadingReads?: number;
   /** This many reads return only the first byte of the environment. */
@@ -24,7 +25,7 @@ vi.mock('node:fs', () => ({
     if (file === 'environ') processes.get(Number(pid))?.onRead?.();
     const found = processes.get(Number(pid));
     if (found === undefined) throw new Error('ENOENT');
-    const { environment, loadingReads = 0, truncatedReads = 0 } = found;
+    const { environment, sessionId = session, loadingReads = 0, truncatedReads = 0 } = found;
     if (file === 'environ') {
       found.loadingReads = loadingReads - 1;
       found.truncatedReads = truncatedReads - 1;
@@ -32,7 +33,7 @@ vi.mock('node:fs', () => ({
       return loadingReads > 0 ? '' : environment;
     }
     const addresses = loadingReads > 0 ? {} : { 23: 1, 47: 1000, 48: 1000 + environment.length };
-    const fields = Object.assign(Array<number>(50).fill(0), ['S', 1, session, session], { 20: 4096 }, addresses);
+    const fields = Object.assign(Array<number>(50).fill(0), ['S', 1, sessionId, sessionId], { 20: 4096 }, addresses);
     return `${pid} (sh) ${fields.join(' ')}`;
   },
 }));
@@ -92,4 +93,12 @@ test("an announced job with its own session never includes kvorum's session", ()
   processes.set(first, { environment: 'JOB=1' });
   signalJob({ ...job, sharesGroup: false }, 'SIGKILL');
   expect(signalled).toEqual([]);
+});
+
+test("two signals to a daemon read its environment once, and never that of the kernel's threads", () => {
+  const reads: number[] = [];
+  processes.set(first, { environment: 'JOB=1', sessionId: first, onRead: () => reads.push(first) });
+  processes.set(second, { environment: '', sessionId: 0, onRead: () => reads.push(second) });
+  signalJob({ ...job, sharesGroup: false, includesDaemons: true }, 'SIGTERM', 'SIGCONT');
+  expect({ reads, signalled }).toEqual({ reads: [first], signalled: [-first, -first] });
 });

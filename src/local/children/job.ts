@@ -47,9 +47,10 @@ function finishedJobs(jobs: readonly Job[]): readonly Job[] {
 }
 
 /** Signals the processes that are known to belong to the job. */
-export function signalJob(job: Job, signal: NodeJS.Signals): void {
+export function signalJob(job: Job, ...signals: readonly NodeJS.Signals[]): void {
   const isMarked = ({ pid }: ProcessInfo): boolean => hasEnvVariable(pid, job.marker) === true;
-  for (const target of findKillTargets(job, readProcessTable(), isMarked)) sendSignal(target, signal);
+  const targets = findKillTargets(job, readProcessTable(), isMarked);
+  for (const signal of signals) for (const target of targets) sendSignal(target, signal);
 }
 
 /** Returns the kill(2) targets that cover the job: pids, and negated process group IDs. */
@@ -60,8 +61,9 @@ function findKillTargets(
 ): readonly number[] {
   if (!job.sharesGroup) {
     if (table === undefined) return job.pid === undefined ? [] : [-job.pid];
+    // The kernel's many threads are in session 0, which no process of the job can join.
+    const others = table.filter(({ sessionId }) => sessionId !== job.session && sessionId !== 0);
     // Without the pid, the job's session cannot be distinguished from that of a daemon which it has started.
-    const others = table.filter(({ sessionId }) => sessionId !== job.session);
     const marked = job.pid === undefined || job.includesDaemons === true ? others.filter(isMarked) : [];
     const sessions = new Set([
       ...(job.pid === undefined ? [] : [job.pid]),

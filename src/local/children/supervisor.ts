@@ -47,6 +47,7 @@ export class Supervisor implements AsyncDisposable {
    * pid can be reported, and kvorum may be killed in between.
    */
   #nextJob: Job;
+  #nextScan: Promise<void> | undefined;
 
   constructor({ isIsolated = false }: SupervisorOptions = {}) {
     const hasTerminal = !isIsolated && [0, 1, 2].some((descriptor) => isatty(descriptor));
@@ -94,25 +95,35 @@ export class Supervisor implements AsyncDisposable {
   signalCommand(child: ChildProcess, signal: NodeJS.Signals): void {
     const job = this.#runningJob(child);
     if (job === undefined) return;
-    signalJob(job, signal);
     // A stopped process handles SIGTERM only after it continues.
-    if (signal === 'SIGTERM' && hasSignals) signalJob(job, 'SIGCONT');
+    if (signal === 'SIGTERM' && hasSignals) signalJob(job, signal, 'SIGCONT');
+    else signalJob(job, signal);
   }
 
   /** Like `terminate`, for one command. With a `graceMs` of 0 it sends only SIGKILL. */
   async terminateCommand(child: ChildProcess, graceMs: number): Promise<void> {
     const deadlineMs = performance.now() + graceMs;
     if (graceMs > 0) this.signalCommand(child, 'SIGTERM');
-    for (this.#pruneFinishedJobs(); this.#runningJob(child) !== undefined; this.#pruneFinishedJobs()) {
+    while (this.#runningJob(child) !== undefined) {
       if (performance.now() >= deadlineMs) this.signalCommand(child, 'SIGKILL');
-      await sleep(pollMs);
+      await this.#waitForScan();
     }
   }
 
   /** Resolves when no process of the command is left. */
   async waitForCommandExit(child: ChildProcess): Promise<void> {
-    for (this.#pruneFinishedJobs(); this.#runningJob(child) !== undefined; this.#pruneFinishedJobs())
-      await sleep(pollMs);
+    while (this.#runningJob(child) !== undefined) await this.#waitForScan();
+  }
+
+  /**
+   * All waiters share one scan of the process table. A scan blocks the event loop, which in a chaos run also
+   * forwards the traffic between the nodes.
+   */
+  #waitForScan(): Promise<void> {
+    return (this.#nextScan ??= sleep(pollMs).then(() => {
+      this.#nextScan = undefined;
+      this.#pruneFinishedJobs();
+    }));
   }
 
   #runningJob(child: ChildProcess): Job | undefined {

@@ -1,0 +1,41 @@
+// How often the supervisor scans the process table while it waits for simulated commands to exit.
+
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { runningJobs } from '../../src/local/children/job.js';
+import { Supervisor } from '../../src/local/children/supervisor.js';
+
+vi.mock('../../src/local/children/job.js');
+vi.mock('../../src/local/children/watchdog.js');
+// The first process of each command exits at once, and `runningJobs` decides whether others remain.
+vi.mock('node:child_process', () => ({
+  spawn: () => ({ pid: 1_000, once: (_event: string, onExit: () => void) => onExit() }),
+}));
+vi.mock('node:timers/promises', () => ({
+  setTimeout: (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs)),
+}));
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+async function countScans(commandCount: number) {
+  const scan = vi.mocked(runningJobs).mockClear();
+  scan.mockImplementation((jobs) => jobs);
+  const supervisor = new Supervisor({ isIsolated: true });
+  const onEnded = vi.fn();
+  for (let index = 0; index < commandCount; index++) {
+    const child = supervisor.spawn('service', [], {});
+    void supervisor.terminateCommand(child, 5_000).then(onEnded);
+    void supervisor.waitForCommandExit(child).then(onEnded);
+  }
+  await vi.advanceTimersByTimeAsync(500);
+  expect(onEnded).not.toHaveBeenCalled();
+  scan.mockReturnValue([]);
+  await vi.advanceTimersByTimeAsync(25);
+  expect(onEnded).toHaveBeenCalledTimes(2 * commandCount);
+  await supervisor[Symbol.asyncDispose]();
+  return scan.mock.calls.length;
+}
+
+test('waiting for 20 commands polls as often as waiting for two', async () => {
+  expect(await countScans(20)).toBe(await countScans(2));
+});
