@@ -4,6 +4,8 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { runningJobs } from '../../src/local/children/job.js';
 import { Supervisor } from '../../src/local/children/supervisor.js';
 
+const pauses = vi.hoisted((): (() => void)[] => []);
+
 vi.mock('../../src/local/children/job.js');
 vi.mock('../../src/local/children/watchdog.js');
 // The first process of each command exits at once, and `runningJobs` decides whether others remain.
@@ -11,11 +13,16 @@ vi.mock('node:child_process', () => ({
   spawn: () => ({ pid: 1_000, once: (_event: string, onExit: () => void) => onExit() }),
 }));
 vi.mock('node:timers/promises', () => ({
-  setTimeout: (delayMs: number) => new Promise((resolve) => setTimeout(resolve, delayMs)),
+  setTimeout: () => new Promise<void>((resolve) => pauses.push(resolve)),
 }));
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
+
+async function endPauses() {
+  for (const end of pauses.splice(0)) end();
+  await vi.advanceTimersByTimeAsync(0);
+}
 
 async function countScans(commandCount: number) {
   const scan = vi.mocked(runningJobs).mockClear();
@@ -27,10 +34,10 @@ async function countScans(commandCount: number) {
     void supervisor.terminateCommand(child, 5_000).then(onEnded);
     void supervisor.waitForCommandExit(child).then(onEnded);
   }
-  await vi.advanceTimersByTimeAsync(500);
+  for (let poll = 0; poll < 20; poll++) await endPauses();
   expect(onEnded).not.toHaveBeenCalled();
   scan.mockReturnValue([]);
-  await vi.advanceTimersByTimeAsync(25);
+  await endPauses();
   expect(onEnded).toHaveBeenCalledTimes(2 * commandCount);
   await supervisor[Symbol.asyncDispose]();
   return scan.mock.calls.length;
