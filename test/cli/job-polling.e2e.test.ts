@@ -1,7 +1,7 @@
-// How often the supervisor scans the process table while it waits for simulated commands to exit.
+// The supervisor's scans and signals while it waits for simulated commands to exit.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { runningJobs } from '../../src/local/children/job.js';
+import { runningJobs, signalJob } from '../../src/local/children/job.js';
 import { Supervisor } from '../../src/local/children/supervisor.js';
 
 const pauses = vi.hoisted((): (() => void)[] => []);
@@ -45,4 +45,22 @@ async function countScans(commandCount: number) {
 
 test('waiting for 20 commands polls as often as waiting for two', async () => {
   expect(await countScans(20)).toBe(await countScans(2));
+});
+
+test('a command is asked to stop and resumed, and is killed only after its grace period', async () => {
+  const scan = vi.mocked(runningJobs).mockImplementation((jobs) => jobs);
+  const { mock } = vi.mocked(signalJob).mockClear();
+  const sentSignals = () => mock.calls.flatMap(([, ...signals]) => signals);
+  const supervisor = new Supervisor({ isIsolated: true });
+  const ended = supervisor.terminateCommand(supervisor.spawn('service', [], {}), 5_000);
+  await vi.advanceTimersByTimeAsync(4_999);
+  await endPauses();
+  expect(sentSignals()).toEqual(['SIGTERM', 'SIGCONT']);
+  await vi.advanceTimersByTimeAsync(1);
+  await endPauses();
+  expect(sentSignals()).toEqual(['SIGTERM', 'SIGCONT', 'SIGKILL']);
+  scan.mockReturnValue([]);
+  await endPauses();
+  await ended;
+  await supervisor[Symbol.asyncDispose]();
 });

@@ -101,4 +101,5 @@ test("two signals to a daemon read its environment once, and never that of the k
   processes.set(second, { environment: '', sessionId: 0, onRead: () => reads.push(second) });
   signalJob({ ...job, sharesGroup: false, includesDaemons: true }, 'SIGTERM', 'SIGCONT');
   expect({ reads, signalled }).toEqual({ reads: [first], signalled: [-first, -first] });
+  expect(vi.mocked(process).kill.mock.calls.map(([, signal]) => signal)).toEqual(['SIGTERM', 'SIGCONT']);
 });
