@@ -340,7 +340,7 @@ async function startInDirectory(
   const checks = createBackgroundChecks(options, member, listeners, directory, () => node, report);
   const { scrubber, pendingRepair, otherClusters } = checks;
   const node: ServerNode = new ServerNode({
-    env: { ...systemEnv, disk: applyDiskWrappers(directory.disk, options), network, report: logs.log.report },
+    env: { ...systemEnv, disk: applyDiskWrappers(directory, options), network, report: logs.log.report },
     events,
     ...staticNodeOptions(options),
     warnings: () => joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, findings(checks)),
@@ -485,8 +485,11 @@ async function stopNode(
   await Promise.all([backupEnded, stopped]);
 }
 
-function applyDiskWrappers(disk: Disk, { chaosFolder, wrapDisk = (own) => own }: ServerOptions): Disk {
-  return wrapDisk(chaosFolder === undefined ? disk : withSyncTracking(disk, chaosFolder));
+function applyDiskWrappers(
+  { disk, descriptors }: DataDir,
+  { chaosFolder, wrapDisk = (own) => own }: ServerOptions,
+): Disk {
+  return wrapDisk(chaosFolder === undefined ? disk : withSyncTracking(disk, chaosFolder, descriptors));
 }
 
 /** Counts and logs events from outside the `ServerNode`, which counts its own. */
@@ -595,6 +598,7 @@ function transportLimits(
 }
 
 interface DataDir {
+  readonly descriptors: DescriptorReserve;
   readonly lock: DirectoryLock;
   readonly disk: NodeDisk;
   readonly stores: LevelStoreManager;
@@ -619,7 +623,7 @@ async function openDataDir(
       filesMax: plan.storeFilesMax,
       onFullVerification: (store) => report({ kind: 'storeVerificationStarted', store }),
     });
-    return { lock, disk, stores };
+    return { lock, disk, stores, descriptors };
   } catch (error) {
     descriptors.close();
     throw error;

@@ -9,6 +9,8 @@ import { closeSync, existsSync, mkdirSync, openSync, readSync, renameSync, rmSyn
 import { join } from 'node:path';
 import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { DescriptorReserve } from './descriptors.js';
+import { withDiskError } from './node-file.js';
 
 /** While this file exists in the notes directory, the disk is treated as full. */
 export const fullDiskMarker = 'full';
@@ -27,11 +29,20 @@ export function syncOffsetsName(path: string): string {
 }
 
 /** Wraps `disk` and keeps its notes in `offsetsDirectory`, which is created if needed. */
-export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
+export function withSyncTracking(disk: Disk, offsetsDirectory: string, descriptors = new DescriptorReserve()): Disk {
   mkdirSync(offsetsDirectory, { recursive: true, mode: 0o700 });
   const notePath = (path: string): string => join(offsetsDirectory, syncOffsetsName(path));
-  const note = (path: string, fresh: boolean): SyncOffsets =>
-    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, blockSyncsMarker));
+  const track = (file: DiskFile, fresh: boolean): DiskFile => {
+    const path = notePath(file.path);
+    const open = (): DiskFile =>
+      new TrackedFile(file, new SyncOffsets(path, fresh, join(offsetsDirectory, blockSyncsMarker)));
+    try {
+      return withDiskError('open', path, undefined, () => descriptors.retrySync(`open ${path}`, open));
+    } catch (error) {
+      file.closeSync();
+      throw error;
+    }
+  };
   const fullError = (action: string, path: string): KvorumError | undefined =>
     existsSync(join(offsetsDirectory, fullDiskMarker))
       ? new KvorumError('DISK', `cannot ${action} ${path}: ENOSPC`, { details: { path, errno: 'ENOSPC' } })
@@ -43,7 +54,7 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
   return {
     openSync: (path, options) => {
       if (options.create) throwIfFull('create', path);
-      return new TrackedFile(disk.openSync(path, options), note(path, options.create));
+      return track(disk.openSync(path, options), options.create);
     },
     createZeroed: (path, bytes, done, onProgress) => {
       const error = fullError('create', path);
@@ -52,8 +63,14 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string): Disk {
         return;
       }
       const created: typeof done = (createError, file) => {
-        // The initial zeros do not count as written.
-        done(createError, file === undefined ? undefined : new TrackedFile(file, note(path, true)));
+        let tracked: DiskFile | undefined;
+        try {
+          // The initial zeros do not count as written.
+          tracked = file && track(file, true);
+        } catch (noteError) {
+          return done(noteError as Error, undefined);
+        }
+        done(createError, tracked);
       };
       disk.createZeroed(path, bytes, created, onProgress);
     },

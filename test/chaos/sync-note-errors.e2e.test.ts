@@ -1,0 +1,53 @@
+// The disk of a chaos run must handle a failure to open a sync note like a failure to open the file itself.
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import type * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Disk, DiskFile } from '../../src/base/env.js';
+import { NodeDisk } from '../../src/storage/disk/node-disk.js';
+import { NodeFile } from '../../src/storage/disk/node-file.js';
+import { withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
+
+const failures = vi.hoisted((): string[] => []);
+
+vi.mock('node:fs', async (importOriginal) => {
+  const original = await importOriginal<typeof fs>();
+  const openSync: typeof fs.openSync = (path, ...rest) => {
+    const code = String(path).endsWith('.note') ? failures.shift() : undefined;
+    if (code !== undefined) throw Object.assign(new Error(code), { code });
+    return original.openSync(path, ...rest);
+  };
+  return { ...original, openSync };
+});
+
+function createDisk(...codes: string[]) {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-notes-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  failures.splice(0, Infinity, ...codes);
+  return withSyncTracking(new NodeDisk(directory), join(directory, 'notes'));
+}
+
+const openers = {
+  openSync: (disk: Disk) => new Promise<DiskFile>((resolve) => resolve(disk.openSync('a', { create: true }))),
+  createZeroed: (disk: Disk) =>
+    new Promise<DiskFile | undefined>((resolve, reject) => {
+      disk.createZeroed('a', 16, (error, file) => (error === undefined ? resolve(file) : reject(error)));
+    }),
+};
+
+describe.each(Object.entries(openers))('%s', (_name, open) => {
+  test('retries during a shortage of file descriptors', async () => {
+    const file = await open(createDisk('EMFILE', 'ENFILE'));
+    expect([file?.path, failures]).toEqual(['a', []]);
+    file?.closeSync();
+  });
+
+  test('reports any other failure as a disk error, and closes the file', async () => {
+    const close = vi.spyOn(NodeFile.prototype, 'closeSync');
+    onTestFinished(() => close.mockRestore());
+    await expect(open(createDisk('EIO'))).rejects.toMatchObject({ code: 'DISK', details: { errno: 'EIO' } });
+    expect(close).toHaveBeenCalledOnce();
+  });
+});
