@@ -26,6 +26,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import type { Disk, DiskFile } from '../../src/base/env.js';
 import { openDataDirectory } from '../../src/storage/data-dir/identity.js';
 import { writeJsonFile } from '../../src/storage/data-dir/json-file.js';
+import { DescriptorReserve } from '../../src/storage/disk/descriptors.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { NodeFile, type WriteSyscalls } from '../../src/storage/disk/node-file.js';
 import { guardDisk } from '../../src/server/error-boundary.js';
@@ -219,6 +220,22 @@ describe('NodeDisk', () => {
     await expect(promised((done) => disk.syncDirectory('none', done))).rejects.toMatchObject({
       code: 'DISK',
     });
+  });
+
+  it.each([
+    ['openSync', (short: Disk) => short.openSync('a', { create: true })],
+    ['listSync', (short: Disk) => short.listSync('a')],
+    ['syncDirectorySync', (short: Disk) => short.syncDirectorySync('a')],
+  ])('names the errno and the remedy when %s gets no file descriptor', (_name, call) => {
+    const open = (): never => {
+      throw Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
+    };
+    const descriptors = new DescriptorReserve({ syscalls: { open, close: vi.fn(), sleepSync: vi.fn() } });
+    const retrySync = descriptors.retrySync.bind(descriptors);
+    descriptors.retrySync = (action) => retrySync(action, open);
+    const error = thrownError(() => call(new NodeDisk(root, undefined, descriptors)));
+    expect(error).toMatchObject({ code: 'DISK', details: { path: 'a', errno: 'EMFILE' } });
+    expect(error.message).toMatch(/ a: too many files are open \(EMFILE\).*ulimit -n/);
   });
 
   it('can hold a WAL', async () => {

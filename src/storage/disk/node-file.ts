@@ -5,6 +5,7 @@
 import * as fs from 'node:fs';
 import type { DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { readErrno } from './errno.js';
 
 /** The system calls that may write fewer bytes than requested. */
 export type WriteSyscalls = Pick<typeof fs, 'write' | 'writev' | 'writevSync'>;
@@ -243,10 +244,9 @@ export function withDiskError<T>(action: string, path: string, offset: number | 
 }
 
 export function diskError(action: string, path: string, offset: number | undefined, cause: Error): KvorumError {
-  const errno = 'code' in cause && typeof cause.code === 'string' ? cause.code : cause.message;
+  const errno = readErrno(cause) ?? cause.message;
   const location = offset === undefined ? path : `${path} at offset ${offset}`;
-  return new KvorumError('DISK', `cannot ${action} ${location}: ${errno}`, {
-    details: { path, offset, errno },
-    cause,
-  });
+  // The error of a descriptor shortage already names the operation, and says what to do.
+  const message = KvorumError.is(cause, 'DISK') ? cause.message : `cannot ${action} ${location}: ${errno}`;
+  return new KvorumError('DISK', message, { details: { path, offset, errno }, cause });
 }
