@@ -4,8 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import type * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Disk, DiskFile } from '../../src/base/env.js';
+import { DescriptorReserve } from '../../src/storage/disk/descriptors.js';
 import { NodeDisk } from '../../src/storage/disk/node-disk.js';
 import { NodeFile } from '../../src/storage/disk/node-file.js';
 import { withSyncTracking } from '../../src/storage/disk/sync-tracking.js';
@@ -22,11 +24,21 @@ vi.mock('node:fs', async (importOriginal) => {
   return { ...original, openSync };
 });
 
+/** A system without free descriptors, on which a synchronous pause takes no time. */
+const noDescriptors = {
+  open: (): number => {
+    throw Object.assign(new Error('EMFILE'), { code: 'EMFILE' });
+  },
+  close: () => undefined,
+  sleepSync: () => undefined,
+};
+
 function createDisk(...codes: string[]) {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-notes-'));
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
   failures.splice(0, Infinity, ...codes);
-  return withSyncTracking(new NodeDisk(directory), join(directory, 'notes'));
+  const descriptors = new DescriptorReserve({ syscalls: noDescriptors });
+  return withSyncTracking(new NodeDisk(directory), join(directory, 'notes'), descriptors);
 }
 
 const openers = {
@@ -49,5 +61,27 @@ describe.each(Object.entries(openers))('%s', (_name, open) => {
     onTestFinished(() => close.mockRestore());
     await expect(open(createDisk('EIO'))).rejects.toMatchObject({ code: 'DISK', details: { errno: 'EIO' } });
     expect(close).toHaveBeenCalledOnce();
+  });
+});
+
+describe('a shortage that outlasts the synchronous retries', () => {
+  const longShortage = Array.from({ length: 100 }, () => 'EMFILE');
+
+  test('fails openSync with its errno', async () => {
+    await expect(openers.openSync(createDisk(...longShortage))).rejects.toMatchObject({
+      code: 'DISK',
+      details: { errno: 'EMFILE' },
+    });
+  });
+
+  test('only delays createZeroed', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const creating = openers.createZeroed(createDisk(...longShortage));
+    while (failures.length === longShortage.length) await nextTick();
+    await vi.runAllTimersAsync();
+    const file = await creating;
+    expect([file?.path, failures]).toEqual(['a', []]);
+    file?.closeSync();
   });
 });

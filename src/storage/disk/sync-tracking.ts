@@ -7,10 +7,11 @@
 
 import { closeSync, existsSync, mkdirSync, openSync, readSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
+import { assertDefined } from '../../base/assert.js';
 import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { DescriptorReserve } from './descriptors.js';
-import { withDiskError } from './node-file.js';
+import { diskError } from './node-file.js';
 
 /** While this file exists in the notes directory, the disk is treated as full. */
 export const fullDiskMarker = 'full';
@@ -23,6 +24,8 @@ const blockedPollMs = 5;
 /** The size of a note, which is two 64-bit integers: the synced end offset and the written end offset. */
 export const syncOffsetsBytes = 16;
 
+type Completion<T> = (error: Error | undefined, value: T | undefined) => void;
+
 /** The name of the note for a file in the data directory. */
 export function syncOffsetsName(path: string): string {
   return `${path.replaceAll('/', '~')}.note`;
@@ -32,16 +35,32 @@ export function syncOffsetsName(path: string): string {
 export function withSyncTracking(disk: Disk, offsetsDirectory: string, descriptors = new DescriptorReserve()): Disk {
   mkdirSync(offsetsDirectory, { recursive: true, mode: 0o700 });
   const notePath = (path: string): string => join(offsetsDirectory, syncOffsetsName(path));
-  const track = (file: DiskFile, fresh: boolean): DiskFile => {
-    const path = notePath(file.path);
-    const open = (): DiskFile =>
-      new TrackedFile(file, new SyncOffsets(path, fresh, join(offsetsDirectory, blockSyncsMarker)));
+  const openNote = (path: string, fresh: boolean): SyncOffsets =>
+    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, blockSyncsMarker));
+  const closeAfterNoteError = (file: DiskFile, error: Error): KvorumError => {
     try {
-      return withDiskError('open', path, undefined, () => descriptors.retrySync(`open ${path}`, open));
-    } catch (error) {
       file.closeSync();
-      throw error;
+    } catch {
+      // The first error is the one to report.
     }
+    return diskError('open', notePath(file.path), undefined, error);
+  };
+  // Like the creation of the file itself, this waits for a descriptor without blocking and without a time limit.
+  const trackCreated = (file: DiskFile, done: Completion<DiskFile>): void => {
+    const begin = (opened: Completion<SyncOffsets>): void => {
+      let offsets: SyncOffsets;
+      try {
+        // The initial zeros do not count as written.
+        offsets = openNote(file.path, true);
+      } catch (error) {
+        return opened(error as Error, undefined);
+      }
+      opened(undefined, offsets);
+    };
+    descriptors.retry(`open ${notePath(file.path)}`, begin, (error, offsets) => {
+      if (error !== undefined) done(closeAfterNoteError(file, error), undefined);
+      else done(undefined, new TrackedFile(file, assertDefined(offsets, 'sync note')));
+    });
   };
   const fullError = (action: string, path: string): KvorumError | undefined =>
     existsSync(join(offsetsDirectory, fullDiskMarker))
@@ -54,7 +73,13 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string, descripto
   return {
     openSync: (path, options) => {
       if (options.create) throwIfFull('create', path);
-      return track(disk.openSync(path, options), options.create);
+      const file = disk.openSync(path, options);
+      try {
+        const offsets = descriptors.retrySync(`open ${notePath(path)}`, () => openNote(path, options.create));
+        return new TrackedFile(file, offsets);
+      } catch (error) {
+        throw closeAfterNoteError(file, error as Error);
+      }
     },
     createZeroed: (path, bytes, done, onProgress) => {
       const error = fullError('create', path);
@@ -63,14 +88,8 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string, descripto
         return;
       }
       const created: typeof done = (createError, file) => {
-        let tracked: DiskFile | undefined;
-        try {
-          // The initial zeros do not count as written.
-          tracked = file && track(file, true);
-        } catch (noteError) {
-          return done(noteError as Error, undefined);
-        }
-        done(createError, tracked);
+        if (file === undefined) done(createError, undefined);
+        else trackCreated(file, done);
       };
       disk.createZeroed(path, bytes, created, onProgress);
     },
