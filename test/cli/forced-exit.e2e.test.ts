@@ -1,4 +1,4 @@
-// The process of a node that has stopped ends even while a file call hangs.
+// The process of a node that has stopped ends even while a file call hangs, and otherwise keeps its exit code.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ async function exitAfter(statement: string): Promise<unknown[]> {
   const source = `import fs from 'node:fs';
     import { exitDespiteFileCalls } from '${moduleUrl}';
     ${statement};
-    exitDespiteFileCalls(3);`;
+    await exitDespiteFileCalls(3);`;
   const child = spawn(process.execPath, ['--input-type=module', '-e', source], { stdio: 'inherit' });
   onTestFinished(() => void child.kill('SIGKILL'));
   return await once(child, 'exit');
@@ -22,6 +22,18 @@ async function exitAfter(statement: string): Promise<unknown[]> {
 
 test('a process without file calls exits with its code', async () => {
   expect(await exitAfter('')).toEqual([3, null]);
+});
+
+/** Makes the exit last as long as there is a child process, which would be the one that sends SIGKILL. */
+const slowExit = `process.on('exit', () => {
+  while (process.getActiveResourcesInfo().includes('ProcessWrap'));
+})`;
+
+test.each([
+  ['has just ended', `await new Promise((resolve) => fs.stat('.', resolve))`],
+  ['is about to end', `fs.stat('.', () => undefined)`],
+])('a slow exit keeps its code if a file call %s', async (_when, call) => {
+  expect(await exitAfter(`${slowExit}; ${call}`)).toEqual([3, null]);
 });
 
 test.skipIf(process.platform === 'win32')('a process is killed if a file call hangs', async () => {

@@ -110,7 +110,10 @@ export function printMessageSync(text: string): void {
 }
 
 /** Exits once stdout and stderr are flushed, or after `flushTimeoutMs`. */
-export async function flushAndExit(code: number, exit = (own: number): never => process.exit(own)): Promise<never> {
+export async function flushAndExit(
+  code: number,
+  exit: (code: number) => Promise<never> = (own) => process.exit(own),
+): Promise<never> {
   const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
     stream.writableLength === 0 ? Promise.resolve() : new Promise((done) => stream.write('', () => done()));
   const enough = new Promise((done) => setTimeout(done, flushTimeoutMs));
