@@ -39,7 +39,10 @@ export class MixedCluster {
     const flags = ['--cluster', this.file, '--node', id, '--data-dir', join(this.directory, id)];
     const listenAddress = `127.0.0.1:${this.ports[this.ids.indexOf(id)]}`;
     if (!this.endpoints.includes(listenAddress)) flags.push('--listen', listenAddress);
-    const node = startProgram(process.execPath, [join(build, 'bin/kvorum.js'), 'start', ...flags], { environment });
+    // A node of 0.4.0 to 0.6.0 can end with SIGKILL if its exit takes over a second. Saving the compile cache of its
+    // unbundled modules takes that long on a busy machine.
+    const options = { environment: { NODE_DISABLE_COMPILE_CACHE: '1', ...environment } };
+    const node = startProgram(process.execPath, [join(build, 'bin/kvorum.js'), 'start', ...flags], options);
     this.nodes.set(id, node);
     return node;
   }
@@ -47,7 +50,13 @@ export class MixedCluster {
   async stop(id: string): Promise<void> {
     const node = this.nodes.get(id);
     node?.child.kill('SIGTERM');
-    assert.equal((await node?.result)?.code, 0, `${id} did not end well: ${node?.stderr().slice(-1_000)}`);
+    const result = await node?.result;
+    const lastLines = result?.stderr.trimEnd().split('\n').slice(-5).reverse().join('\n');
+    assert.equal(
+      result?.code,
+      0,
+      `${id} ended with ${result?.signal ?? result?.code}; newest lines first: ${lastLines}`,
+    );
   }
 
   async replace(id: string, build: string): Promise<void> {
