@@ -7,7 +7,6 @@
 
 import { closeSync, existsSync, mkdirSync, openSync, readSync, renameSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { assertDefined } from '../../base/assert.js';
 import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { DescriptorReserve } from './descriptors.js';
@@ -24,7 +23,7 @@ const blockedPollMs = 5;
 /** The size of a note, which is two 64-bit integers: the synced end offset and the written end offset. */
 export const syncOffsetsBytes = 16;
 
-type Completion<T> = (error: Error | undefined, value: T | undefined) => void;
+type FileCallback = (error: Error | undefined, file: DiskFile | undefined) => void;
 
 /** The name of the note for a file in the data directory. */
 export function syncOffsetsName(path: string): string {
@@ -34,34 +33,8 @@ export function syncOffsetsName(path: string): string {
 /** Wraps `disk` and keeps its notes in `offsetsDirectory`, which is created if needed. */
 export function withSyncTracking(disk: Disk, offsetsDirectory: string, descriptors = new DescriptorReserve()): Disk {
   mkdirSync(offsetsDirectory, { recursive: true, mode: 0o700 });
-  const notePath = (path: string): string => join(offsetsDirectory, syncOffsetsName(path));
-  const openNote = (path: string, fresh: boolean): SyncOffsets =>
-    new SyncOffsets(notePath(path), fresh, join(offsetsDirectory, blockSyncsMarker));
-  const closeAfterNoteError = (file: DiskFile, error: Error): KvorumError => {
-    try {
-      file.closeSync();
-    } catch {
-      // The first error is the one to report.
-    }
-    return diskError('open', notePath(file.path), undefined, error);
-  };
-  // Like the creation of the file itself, this waits for a descriptor without blocking and without a time limit.
-  const trackCreated = (file: DiskFile, done: Completion<DiskFile>): void => {
-    const begin = (opened: Completion<SyncOffsets>): void => {
-      let offsets: SyncOffsets;
-      try {
-        // The initial zeros do not count as written.
-        offsets = openNote(file.path, true);
-      } catch (error) {
-        return opened(error as Error, undefined);
-      }
-      opened(undefined, offsets);
-    };
-    descriptors.retry(`open ${notePath(file.path)}`, begin, (error, offsets) => {
-      if (error !== undefined) done(closeAfterNoteError(file, error), undefined);
-      else done(undefined, new TrackedFile(file, assertDefined(offsets, 'sync note')));
-    });
-  };
+  const notes = new SyncNotes(offsetsDirectory, descriptors);
+  const notePath = (path: string): string => notes.pathOf(path);
   const fullError = (action: string, path: string): KvorumError | undefined =>
     existsSync(join(offsetsDirectory, fullDiskMarker))
       ? new KvorumError('DISK', `cannot ${action} ${path}: ENOSPC`, { details: { path, errno: 'ENOSPC' } })
@@ -73,13 +46,7 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string, descripto
   return {
     openSync: (path, options) => {
       if (options.create) throwIfFull('create', path);
-      const file = disk.openSync(path, options);
-      try {
-        const offsets = descriptors.retrySync(`open ${notePath(path)}`, () => openNote(path, options.create));
-        return new TrackedFile(file, offsets);
-      } catch (error) {
-        throw closeAfterNoteError(file, error as Error);
-      }
+      return notes.trackSync(disk.openSync(path, options), options.create);
     },
     createZeroed: (path, bytes, done, onProgress) => {
       const error = fullError('create', path);
@@ -89,7 +56,7 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string, descripto
       }
       const created: typeof done = (createError, file) => {
         if (file === undefined) done(createError, undefined);
-        else trackCreated(file, done);
+        else notes.trackZeroed(file, done);
       };
       disk.createZeroed(path, bytes, created, onProgress);
     },
@@ -112,6 +79,60 @@ export function withSyncTracking(disk: Disk, offsetsDirectory: string, descripto
       disk.freeBytes((error, bytes) => done(error, fullError('use', offsetsDirectory) === undefined ? bytes : 0));
     },
   };
+}
+
+/** Opens the notes of files. If that fails, it closes the file and reports `DISK`. */
+class SyncNotes {
+  private readonly directory: string;
+  private readonly descriptors: DescriptorReserve;
+
+  constructor(directory: string, descriptors: DescriptorReserve) {
+    this.directory = directory;
+    this.descriptors = descriptors;
+  }
+
+  pathOf(path: string): string {
+    return join(this.directory, syncOffsetsName(path));
+  }
+
+  trackSync(file: DiskFile, fresh: boolean): DiskFile {
+    try {
+      return this.descriptors.retrySync(`open ${this.pathOf(file.path)}`, () => this.track(file, fresh));
+    } catch (error) {
+      throw this.closeAfterError(file, error as Error);
+    }
+  }
+
+  /** Like the creation of the file itself, this waits for a descriptor without blocking and without a time limit. */
+  trackZeroed(file: DiskFile, done: FileCallback): void {
+    const begin = (opened: FileCallback): void => {
+      let tracked: DiskFile;
+      try {
+        // The initial zeros do not count as written.
+        tracked = this.track(file, true);
+      } catch (error) {
+        return opened(error as Error, undefined);
+      }
+      opened(undefined, tracked);
+    };
+    this.descriptors.retry(`open ${this.pathOf(file.path)}`, begin, (error, tracked) =>
+      done(error && this.closeAfterError(file, error), tracked),
+    );
+  }
+
+  private track(file: DiskFile, fresh: boolean): DiskFile {
+    const blockMarkerPath = join(this.directory, blockSyncsMarker);
+    return new TrackedFile(file, new SyncOffsets(this.pathOf(file.path), fresh, blockMarkerPath));
+  }
+
+  private closeAfterError(file: DiskFile, error: Error): KvorumError {
+    try {
+      file.closeSync();
+    } catch {
+      // The first error is the one to report.
+    }
+    return diskError('open', this.pathOf(file.path), undefined, error);
+  }
 }
 
 /** The synced and written offsets of one file. Invariant: synced <= written. */
