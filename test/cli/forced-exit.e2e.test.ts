@@ -25,9 +25,11 @@ test('a process without file calls exits with its code', async () => {
 });
 
 /** Makes the exit last as long as there is a child process, which would be the one that sends SIGKILL. */
-const slowExit = `process.on('exit', () => {
-  while (process.getActiveResourcesInfo().includes('ProcessWrap'));
-})`;
+const slowExit = `const { reallyExit } = process;
+  process.reallyExit = (code) => {
+    while (process.getActiveResourcesInfo().includes('ProcessWrap'));
+    reallyExit.call(process, code);
+  }`;
 
 test.each([
   ['has just ended', `await new Promise((resolve) => fs.stat('.', resolve))`],
@@ -36,11 +38,21 @@ test.each([
   expect(await exitAfter(`${slowExit}; ${call}`)).toEqual([3, null]);
 });
 
-test.skipIf(process.platform === 'win32')('a process is killed if a file call hangs', async () => {
+/** Stands for the handler of a broken pipe, which exits with 0. */
+const otherExit = 'setImmediate(() => process.exit(0))';
+
+test('another exit during the wait for file calls does not replace the code', async () => {
+  expect(await exitAfter(`await new Promise((resolve) => fs.stat('.', resolve)); ${otherExit}`)).toEqual([3, null]);
+});
+
+test.skipIf(process.platform === 'win32').each([
+  ['', ''],
+  [', even if something else exits first', otherExit],
+])('a process is killed if a file call hangs%s', async (_case, statement) => {
   const directory = mkdtempSync(join(tmpdir(), 'kvorum-exit-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   // Opening a pipe that has no writer never returns.
   const pipe = join(directory, 'pipe');
   execFileSync('mkfifo', [pipe]);
-  expect(await exitAfter(`void fs.promises.open(${JSON.stringify(pipe)})`)).toEqual([null, 'SIGKILL']);
+  expect(await exitAfter(`void fs.promises.open(${JSON.stringify(pipe)}); ${statement}`)).toEqual([null, 'SIGKILL']);
 });

@@ -7,7 +7,7 @@ import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const killDelayMs = 1_000;
-/** A file call counts as hung after this many polls. Unlike a deadline, a count allows for a pause of the process. */
+/** Polls are counted instead of time, so that a pause of the process does not make a file call look hung. */
 const fileCallPollsMax = 100;
 const fileCallPollMs = 10;
 
@@ -17,24 +17,30 @@ setTimeout(() => process.ppid === pid && process.kill(pid, 'SIGKILL'), ${killDel
 
 /** Exits with `code`, or by SIGKILL a second later if a disk call keeps the process from exiting. */
 export function forceExit(code: number): never {
-  const killer = spawn(process.execPath, ['-e', killerSource, String(process.pid)], { stdio: 'ignore', env: {} });
-  if (killer.pid === undefined) process.kill(process.pid, 'SIGKILL');
+  startKiller();
   process.exit(code);
 }
 
 /**
- * Exits after a node has stopped. A stop does not wait for every file call, such as a check of the free space or a
- * write of a scheduled backup, and one that hangs would block the exit.
+ * Exits with `code` after a node has stopped. A stop does not wait for every file call, such as a check of the free
+ * space or a write of a scheduled backup, and one that hangs would block the exit.
  *
- * Calls get time to end first, because a forced exit loses its code if it is merely slow. Node also lists a call that
- * has ended, such as the write of the last log line, until its callback and the microtasks after it have run.
+ * Calls get about a second to end, because the killer would also end an exit that is merely slow. Node lists even a
+ * finished call, such as the write of the last log line, until its callback and the microtasks after it have run.
  */
 export async function exitDespiteFileCalls(code: number): Promise<never> {
-  for (let polls = 0; hasFileCalls(); polls++) {
-    if (polls === fileCallPollsMax) forceExit(code);
-    await sleep(fileCallPollMs);
-  }
+  // This also covers an exit from elsewhere during the wait, such as for a broken pipe.
+  process.once('exit', () => {
+    process.exitCode = code;
+    if (hasFileCalls()) startKiller();
+  });
+  for (let polls = 0; polls < fileCallPollsMax && hasFileCalls(); polls++) await sleep(fileCallPollMs);
   process.exit(code);
+}
+
+function startKiller(): void {
+  const killer = spawn(process.execPath, ['-e', killerSource, String(process.pid)], { stdio: 'ignore', env: {} });
+  if (killer.pid === undefined) process.kill(process.pid, 'SIGKILL');
 }
 
 function hasFileCalls(): boolean {
