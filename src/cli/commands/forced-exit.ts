@@ -5,6 +5,7 @@
 
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { flushOutput } from '../terminal/output.js';
 
 const killDelayMs = 1_000;
 /** Polls are counted instead of time, so that a pause of the process does not make a file call look hung. */
@@ -21,21 +22,36 @@ export function forceExit(code: number): never {
   process.exit(code);
 }
 
+/** Like `forceExit`, but flushes the output first. */
+export async function flushAndForceExit(code: number): Promise<never> {
+  guardExit(code, () => true);
+  await flushOutput();
+  process.exit(code);
+}
+
 /**
- * Exits with `code` after a node has stopped. A stop does not wait for every file call, such as a check of the free
- * space or a write of a scheduled backup, and one that hangs would block the exit.
+ * Flushes the output and exits with `code` after a node has stopped. A stop does not wait for every file call, such as
+ * a check of the free space or a write of a scheduled backup, and one that hangs would block the exit.
  *
  * Calls get about a second to end, because the killer would also end an exit that is merely slow. Node lists even a
  * finished call, such as the write of the last log line, until its callback and the microtasks after it have run.
  */
 export async function exitDespiteFileCalls(code: number): Promise<never> {
-  // This also covers an exit from elsewhere during the wait, such as for a broken pipe.
-  process.once('exit', () => {
-    process.exitCode = code;
-    if (hasFileCalls()) startKiller();
-  });
+  guardExit(code, hasFileCalls);
+  await flushOutput();
   for (let polls = 0; polls < fileCallPollsMax && hasFileCalls(); polls++) await sleep(fileCallPollMs);
   process.exit(code);
+}
+
+/**
+ * Prepares for any exit from now on, because the handler of a broken pipe can exit with 0 during the flush. It must be
+ * called in the same tick as the last messages are printed. A `code` of 0 never hides the code of a later failure.
+ */
+function guardExit(code: number, mayHang: () => boolean): void {
+  process.once('exit', () => {
+    if (code !== 0) process.exitCode = code;
+    if (mayHang()) startKiller();
+  });
 }
 
 function startKiller(): void {

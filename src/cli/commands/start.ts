@@ -15,8 +15,8 @@ import { readOpenFileLimit, describeLowFileLimit } from '../../server/resources/
 import { escapeControls } from '../../base/escapes.js';
 import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { integerParser, parseSize } from '../terminal/options.js';
-import { flushAndExit, printMessage } from '../terminal/output.js';
-import { exitDespiteFileCalls, forceExit } from './forced-exit.js';
+import { printMessage } from '../terminal/output.js';
+import { exitDespiteFileCalls, flushAndForceExit, forceExit } from './forced-exit.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
 import { addBackupFlags, backupConfigFromFlags, checkRestoreFlags, type BackupFlags } from './start-backup.js';
 import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
@@ -214,7 +214,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     stopping.abort();
     setTimeout(() => {
       printMessage(`kvorum ${flags.node ?? ''}: stopping took more than ${stopTimeoutMs} ms; exiting immediately`);
-      void flushAndExit(exitCodes.failure, forceExit);
+      void flushAndForceExit(exitCodes.failure);
     }, stopTimeoutMs).unref();
   });
   const tooFew = describeLowFileLimit(readOpenFileLimit());
@@ -258,7 +258,7 @@ async function runStart(flags: StartFlags): Promise<void> {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
     // A join or restore was interrupted. The next start begins it again.
     if (flags.restore !== undefined) printMessage(`kvorum ${name}: ${error.message}`);
-    return await flushAndExit(exitCodes.ok, exitDespiteFileCalls);
+    return await exitDespiteFileCalls(exitCodes.ok);
   } finally {
     await source?.backup.close();
   }
@@ -270,7 +270,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const fatal = await server.stopped;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
-  await flushAndExit(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal), exitDespiteFileCalls);
+  await exitDespiteFileCalls(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal));
 }
 
 function reportListening(name: string, dataDirectory: string, { listen, address }: RunningServer): void {

@@ -109,16 +109,12 @@ export function printMessageSync(text: string): void {
   }
 }
 
-/** Exits once stdout and stderr are flushed, or after `flushTimeoutMs`. */
-export async function flushAndExit(
-  code: number,
-  exit: (code: number) => Promise<never> = (own) => process.exit(own),
-): Promise<never> {
+/** Resolves once stdout and stderr are flushed, or after `flushTimeoutMs`. */
+export async function flushOutput(): Promise<void> {
   const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
     stream.writableLength === 0 ? Promise.resolve() : new Promise((done) => stream.write('', () => done()));
   const enough = new Promise((done) => setTimeout(done, flushTimeoutMs));
   await Promise.race([Promise.all([flushed(process.stdout), flushed(process.stderr)]), enough]);
-  return exit(code);
 }
 
 /**
