@@ -14,6 +14,11 @@ afterEach(cleanUpAll);
 
 test('a cluster of the previous release is upgraded under load, with its client library still connected', async () => {
   const result = await rollingUpgrade(await buildOf(releases[previousRelease]));
+  expect(result).toMatchObject({ fromLevel: 13, toLevel: formatLevels.max, refusedBefore: [] });
+});
+
+test('a cluster of 0.6.0, which has no session reserve, is upgraded under load', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.6.0']));
   expect(result).toMatchObject({ fromLevel: 12, toLevel: formatLevels.max, refusedBefore: [] });
 });
 

@@ -5,7 +5,7 @@ import { releases } from '../../upgrade/builds.js';
 import { loadKitOf } from './model/previous-kit.js';
 import { checkModel } from './model/run.js';
 
-const versions = ['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const;
+const versions = ['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const;
 
 test.each(versions)(
   'beside workers of %s, every task ends or shows a true cause, and every write commits once',
