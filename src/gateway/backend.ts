@@ -267,9 +267,6 @@ export interface Backend {
   /** The TTL with which a lease was granted, if this node has applied the grant. It checks no rights. */
   findLeaseTtlMs(id: LeaseId): number | undefined;
 
-  /** The time that a lease had left at this node's last applied entry; 0 if it is unknown. It checks no rights. */
-  leaseTimeLeftMs(id: LeaseId): number;
-
   /** Whether this node knows the lease as a TTL lease. It checks no rights. */
   isTtlLease(id: LeaseId): boolean;
 

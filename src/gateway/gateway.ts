@@ -204,10 +204,6 @@ export class Gateway implements Backend {
     return this.context.node.stateMachine?.isTtlLease(id) === true;
   }
 
-  leaseTimeLeftMs(id: LeaseId): number {
-    return this.context.node.stateMachine?.leaseTimeLeftMs(id) ?? 0;
-  }
-
   findLeaseTtlMs(id: LeaseId): number | undefined {
     return this.context.node.stateMachine?.findLeaseTtlMs(id);
   }

@@ -293,15 +293,6 @@ export class StateMachine {
     return this.tables.leases.get(id)?.ttlMs;
   }
 
-  /** The time until a lease expires, counted from a cluster time; 0 if it is unknown. */
-  leaseTimeLeftMs(id: LeaseId, clusterTimeMs = this.clusterTimeMs): number {
-    return (this.tables.leases.get(id)?.deadlineMs ?? clusterTimeMs) - clusterTimeMs;
-  }
-
-  isGatewaySession(header: SessionHeader): boolean {
-    return this.tables.sessions.isGatewaySession(header);
-  }
-
   isTtlLease(id: LeaseId): boolean {
     return this.tables.leases.get(id)?.holdsTtlKeys === true;
   }

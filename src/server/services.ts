@@ -163,7 +163,7 @@ export class Services implements ReplicaServices {
   halt(): void {
     this.access.halt();
     this.logins.halt();
-    this.requestService.halt();
+    this.requestService.reads.halt();
     this.watches.halt();
     this.backups.halt();
     this.preferredLeader.halt();

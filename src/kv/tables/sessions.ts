@@ -37,7 +37,7 @@ import {
 import { ContentHash } from '../state-hash.js';
 import type { StoreOperation } from '../store.js';
 import { mayUseOwned, ownerBytes, OwnerCounts, readOwner, writeOwner } from './owner.js';
-import { isGatewaySessionId, withReserve } from './session-reserve.js';
+import { withReserve } from './session-reserve.js';
 import { isSameClaim, SessionSlots } from './slots.js';
 import { hashTableRecord, type ReplicatedTable, type TableKind } from './table.js';
 import { highestUsage, type TableUsage } from './usage.js';
@@ -155,10 +155,6 @@ export class SessionTable implements ReplicatedTable {
   /** Whether executing a command with this header opens a session. */
   opensSession(header: SessionHeader): boolean {
     return header.sequence === 1 && this.find(header) === undefined;
-  }
-
-  isGatewaySession(header: SessionHeader): boolean {
-    return isGatewaySessionId(this.find(header)?.id ?? '');
   }
 
   /** Whether the result of the command with this header is cached. */

@@ -40,8 +40,6 @@ export interface ProposalsOptions {
   readonly waits: WriteWaits;
   /** Responds with `OVERLOADED` to a write that was not proposed. */
   refuse(write: PendingWrite, message: string): void;
-  /** Called just before a write joins the queue. */
-  onQueuing?(write: PendingWrite): void;
   onCommitted?(index: LogIndex): void;
 }
 
@@ -114,7 +112,6 @@ export class Proposals {
       this.options.refuse(write, queueFullMessage);
       return false;
     }
-    this.options.onQueuing?.(write);
     this.scheduler.add(scheduled);
     this.pendingWrites.set(scheduled.arrivalNumber, scheduled);
     this.commandBytes += encodedCommand.length;

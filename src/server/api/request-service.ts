@@ -3,7 +3,6 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { DurationHistogram } from '../../base/histogram.js';
-import { gatewayWaitShare, RenewalPacer } from '../../base/scheduling/renewal-pacer.js';
 import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
@@ -12,7 +11,7 @@ import type { ReplicaHandle } from '../replica/services.js';
 import { isStorageFailure, type Caller } from './caller.js';
 import { FormatUpgrade } from './format-upgrade.js';
 import { checkCommandLevel, checkPrincipalLevel } from './level-check.js';
-import { Proposals, type PendingWrite } from './proposals.js';
+import { Proposals } from './proposals.js';
 import { Reads } from './reads.js';
 import { Requests, type RequestsOptions } from './requests.js';
 import { SessionLimiter } from './session-limiter.js';
@@ -40,7 +39,6 @@ export class RequestService {
   private readonly replica: ReplicaHandle;
   private readonly statusRequests: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
-  private readonly renewalPacer: RenewalPacer;
   private readonly writeWaits: WriteWaits;
   private readonly slowRequests: SlowRequests | undefined;
 
@@ -56,7 +54,6 @@ export class RequestService {
     const thresholdMs = config.limits.slowRequestMs === 0 ? Infinity : config.limits.slowRequestMs;
     if (requestClock !== undefined) this.slowRequests = new SlowRequests({ clock: requestClock, thresholdMs, report });
     this.writeWaits = new WriteWaits('leader', report);
-    this.renewalPacer = new RenewalPacer(env, scheduleFlush);
     this.proposals = new Proposals({
       limits: config.limits,
       uncommittedBytesMax: config.raft.uncommittedBytesMax,
@@ -64,7 +61,6 @@ export class RequestService {
       clock,
       waits: this.writeWaits,
       refuse: (write, message) => this.requests.failRejected(write, { code: 'OVERLOADED', message, outcome: 'none' }),
-      onQueuing: (write) => this.paceRenewals(write),
       onCommitted: (index) => this.slowRequests?.onCommitted(index),
     });
     this.reads = new Reads({
@@ -127,7 +123,7 @@ export class RequestService {
     // Group commit: writes that arrive while the log syncs become the next entry, which costs one sync, one
     // message per peer and one acknowledgement however many writes it holds. Keeping to one bounded WAL write
     // at a time also stops a busy disk from looking hung.
-    if (this.proposals.hasQueuedWrites && !this.renewalPacer.isWaiting && !this.replica.isLogBusy()) this.propose();
+    if (this.proposals.hasQueuedWrites && !this.replica.isLogBusy()) this.propose();
     this.reads.flush();
     this.statusRequests.flush();
   }
@@ -145,8 +141,6 @@ export class RequestService {
   }
 
   onLeadershipEnded(): void {
-    this.renewalPacer.cancel();
-    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
     this.formatUpgrade.onLeadershipEnded();
   }
 
@@ -154,22 +148,6 @@ export class RequestService {
   dropWrites(): void {
     this.slowRequests?.onWritesDropped();
     this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));
-  }
-
-  halt(): void {
-    this.renewalPacer.cancel();
-    this.reads.halt();
-  }
-
-  /** Renewals wait only while nothing else is queued. Any other write needs an entry anyway, and takes them along. */
-  private paceRenewals({ command: { operation, session }, timeoutMs }: PendingWrite): void {
-    // A client's further writes wait for the first of its session.
-    if (operation.kind !== 'keepLeases' || session.sequence === 1) return this.renewalPacer.cancel();
-    const { stateMachine } = this.replica.context;
-    const timeMs = this.reads.leaseState.clusterTimeMs;
-    let timeLeftMs = this.proposals.hasQueuedWrites && !this.renewalPacer.isWaiting ? 0 : timeoutMs;
-    for (const id of operation.leaseIds) timeLeftMs = Math.min(timeLeftMs, stateMachine.leaseTimeLeftMs(id, timeMs));
-    this.renewalPacer.add(timeLeftMs, stateMachine.isGatewaySession(session) ? gatewayWaitShare : 1);
   }
 
   private propose(): void {

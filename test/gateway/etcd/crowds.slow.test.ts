@@ -5,7 +5,7 @@ import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { ReadTurns } from '../../../src/server/api/read-turns.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
-import { bytes, EtcdNode, pairs, statusOf, untilVirtual } from './harness.js';
+import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
 
 let cluster: TestCluster;
 let node: EtcdNode;
@@ -53,25 +53,36 @@ test('a sorted range with a limit holds only its result', async () => {
   }
 });
 
-test.each(['native', 'HTTP', 'etcd'] as const)('frequent renewals through the %s API share entries', async (api) => {
-  const { backend } = node;
-  const { ID } = await node.call('Lease.LeaseGrant', { TTL: 60 });
-  const kv = await cluster.client();
-  await kv.put('session', '');
-  const stream = node.open('Lease.LeaseKeepAlive');
-  const operation = { kind: 'keepLeases', leaseIds: [Number(ID)] } as const;
-  let doneCount = 0;
-  const renew = {
-    native: () => void kv.keepLeaseAlive(Number(ID)).then(() => doneCount++),
-    HTTP: () =>
-      void backend.execute({ kind: 'write', operation }, { principal: anonymousPrincipal }).then(() => doneCount++),
-    etcd: () => void stream.send({ ID }),
-  }[api];
-  const before = backend.status().status.commitIndex;
-  for (let count = 0; count < 200; count++) backend.env.timers.set(10 * count, renew);
-  await untilVirtual(cluster, () => doneCount + stream.responses.length === 200);
-  expect(backend.status().status.commitIndex - before).toBeLessThan(60);
-});
+test.each(['native', 'HTTP', 'etcd'] as const)(
+  'a loop of renewals through the %s API does not wait for the renewals of other clients',
+  async (api) => {
+    const { backend } = node;
+    const { ID } = await node.call('Lease.LeaseGrant', { TTL: 60 });
+    const [kv, other] = [await cluster.client(), await cluster.client()];
+    const stream = node.open('Lease.LeaseKeepAlive');
+    const operation = { kind: 'keepLeases', leaseIds: [Number(ID)] } as const;
+    let doneCount = 0;
+    const renew = {
+      native: () => void kv.keepLeaseAlive(Number(ID)).then(() => doneCount++),
+      HTTP: () =>
+        void backend.execute({ kind: 'write', operation }, { principal: anonymousPrincipal }).then(() => doneCount++),
+      etcd: () => void stream.send({ ID }),
+    }[api];
+    const otherStream = node.open('Lease.LeaseKeepAlive');
+    for (let count = 0; count < 200; count++) {
+      backend.env.timers.set(25 * count, () => void other.keepLeaseAlive(Number(ID)).catch(() => undefined));
+      backend.env.timers.set(25 * count + 12, () => void otherStream.send({ ID }));
+    }
+    await cluster.advance(1_000);
+    const startMs = cluster.now;
+    for (let count = 0; count < 30; count++) {
+      renew();
+      while (doneCount + stream.responses.length === count) await cluster.advance(1);
+    }
+    // In virtual time, a write through a follower takes about 2 ms.
+    expect((cluster.now - startMs) / 30).toBeLessThan(5);
+  },
+);
 
 test('listings that share a scan share their response only if it is the same', async () => {
   await Promise.all(Array.from({ length: 200 }, (_, at) => node.put(`services/${100 + at}`, 'address')));

@@ -1,9 +1,7 @@
-// Serves LeaseKeepAlive. The keep-alives that a principal sends at about the same time, on any streams, become
+// Serves LeaseKeepAlive. The keep-alives that a principal sends in one event-loop tick, on any streams, become
 // one command. A response has TTL 0 only if the lease does not exist, because clients then give up their locks
 // and leadership (patroni#3595); any other failure ends the stream, and the client opens a new one.
 
-import { ScheduledCall } from '../../../base/scheduled-call.js';
-import { gatewayWaitShare, RenewalPacer } from '../../../base/scheduling/renewal-pacer.js';
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
@@ -31,24 +29,17 @@ const streamPendingRequestsMax = 2_000;
  * a time.
  */
 const nodePendingRequestsMax = 20_000;
-/** The time of the last applied entry can be this far behind the cluster time. */
-const appliedTimeLagMs = 1_000;
 
 export class KeepAliveBatcher {
   private readonly context: EtcdContext;
   /** The batch that each principal is still filling. */
   private readonly batchesByPrincipal = new Map<string, RenewalBatch>();
   private readonly leaderLoss: LeaderLossMonitor;
-  /** One function for each batch that has not been sent, which sends it. */
-  private readonly unsentBatches: (() => void)[] = [];
-  private readonly pacer: RenewalPacer;
-  private readonly sendCall = new ScheduledCall(() => this.sendBatches());
   private pendingRequestCount = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
     this.leaderLoss = new LeaderLossMonitor(context);
-    this.pacer = new RenewalPacer(context.backend.env, () => this.sendBatches());
   }
 
   /** Responds in the order of the requests, and resolves after the response to the last one. */
@@ -92,7 +83,6 @@ export class KeepAliveBatcher {
       const { indexByLeaseId, result } = this.getOrCreateBatch(call.principal);
       const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
       indexByLeaseId.set(Number(ID), position);
-      this.scheduleSend(Number(ID), call);
       this.pendingRequestCount++;
       const { revision, leases } = await result.finally(() => this.pendingRequestCount--);
       const renewal = leases?.[position];
@@ -107,26 +97,15 @@ export class KeepAliveBatcher {
     throw etcdErrors.cancelled;
   }
 
-  private scheduleSend(leaseId: LeaseId, { deadlineMs }: EtcdCall): void {
-    const { backend } = this.context;
-    const timeLeftMs = Math.min(backend.leaseTimeLeftMs(leaseId) - appliedTimeLagMs, deadlineMs - this.context.nowMs());
-    this.pacer.add(this.sendCall.isPending ? 0 : timeLeftMs, gatewayWaitShare);
-    if (!this.pacer.isWaiting) this.sendCall.defer(backend.env.timers);
-  }
-
-  private sendBatches(): void {
-    this.batchesByPrincipal.clear();
-    for (const send of this.unsentBatches.splice(0)) send();
-  }
-
   private getOrCreateBatch(principal: Principal): RenewalBatch {
     const name = principalKey(principal);
     const open = this.batchesByPrincipal.get(name);
     if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;
     const indexByLeaseId = new Map<LeaseId, number>();
-    const result = new Promise<void>((resolve) => this.unsentBatches.push(resolve))
+    const result = new Promise<void>((resolve) => backend.env.timers.defer(resolve))
       .then(() => {
+        if (this.batchesByPrincipal.get(name)?.indexByLeaseId === indexByLeaseId) this.batchesByPrincipal.delete(name);
         const operation = { kind: 'keepLeases', leaseIds: [...indexByLeaseId.keys()] } as const;
         return backend.execute({ kind: 'write', operation }, { principal, timeoutMs: backendTimeoutMs });
       })
