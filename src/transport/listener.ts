@@ -69,7 +69,7 @@ export class Listener {
   private readonly connectionDrain: ConnectionDrain;
   private readonly inputSlicer = new InputSlicer();
   private readonly storm: ReconnectStorm;
-  /** The TCP sockets that have sent neither a hello nor a request. */
+  /** The TCP sockets that have sent neither a hello nor a request, and that the node has not refused. */
   private readonly unservedSockets = new WeakSet<Socket>();
 
   constructor(options: ListenerOptions) {
@@ -105,6 +105,7 @@ export class Listener {
         report,
         isFromMember: (socket) => this.admission.hasMemberAt(toOrigin(socket.remoteAddress)),
         onHandshake: (socket) => this.admission.markActive(socket),
+        onRefused: (socket) => this.unservedSockets.delete(socket),
         onVerified: (socket, serve) => this.protocolSwitch.route(socket, serve),
       });
     }
@@ -272,8 +273,11 @@ export class Listener {
   }
 
   private upgrade(request: IncomingMessage, duplex: Duplex, head: Buffer): void {
+    const tcpSocket = this.getTcpSocket(duplex as Socket);
     duplex.on('error', () => duplex.destroy());
-    this.connectionDrain.onRequestOrClose(this.getTcpSocket(duplex as Socket));
+    this.connectionDrain.onRequestOrClose(tcpSocket);
+    // Every path that does not open the WebSocket is a refusal, here or in ws.
+    this.unservedSockets.delete(tcpSocket);
     // Browsers always send an Origin header. Without this check, any web page could write to a node on the
     // developer's machine.
     if (request.headers.origin !== undefined)
@@ -290,6 +294,7 @@ export class Listener {
     }
     this.webSocketServer.handleUpgrade(request, duplex, head, (webSocket) => {
       const socket = duplex as Socket;
+      this.unservedSockets.add(tcpSocket);
       this.options.onAccepted(kind, {
         webSocket,
         socket,
@@ -305,12 +310,19 @@ export class Listener {
     this.unservedSockets.add(socket);
     socket.once('close', () => {
       // A TCP health check sends nothing.
-      if (this.unservedSockets.has(socket) && socket.bytesRead > 0) this.storm.onAbandoned(origin.address);
+      if (this.unservedSockets.has(socket) && socket.bytesRead > 0 && !hasInvalidHttp(socket))
+        this.storm.onAbandoned(origin.address);
       this.admission.remove(socket);
       this.connectionDrain.onRequestOrClose(socket);
     });
     this.admission.accept(socket, origin)?.destroy();
   }
+}
+
+/** Whether Node's parser has refused the socket's input, such as a TLS handshake. A truncated request is not refused. */
+function hasInvalidHttp({ errored }: Socket): boolean {
+  const code = (errored as NodeJS.ErrnoException | null)?.code ?? '';
+  return code.startsWith('HPE_') && code !== 'HPE_INVALID_EOF_STATE';
 }
 
 function slotKindForPath(path: string): SlotKind | undefined {

@@ -23,6 +23,8 @@ export interface SecureServerOptions {
   readonly isFromMember: (socket: Socket) => boolean;
   /** Called when a handshake starts. The time spent in the queue must not count as idle time. */
   readonly onHandshake: (socket: Socket) => void;
+  /** Receives each socket that is closed because of its protocol or its certificate. */
+  readonly onRefused: (tcpSocket: Socket) => void;
   /** Receives each verified socket, and the function that serves HTTP/1.1 on it. */
   readonly onVerified: (socket: Socket, serve: (socket: Socket) => void) => void;
 }
@@ -84,6 +86,7 @@ export class SecureServer {
     });
     this.server.on('connection', (socket: Socket) => this.accept(socket));
     this.server.on('secureConnection', (socket) => this.onSecureConnection(socket, serve));
+    this.server.prependListener('tlsClientError', (error, socket) => this.onHandshakeError(error, socket));
   }
 
   /** The TCP socket under a TLS socket. Any other socket is returned unchanged. */
@@ -133,8 +136,10 @@ export class SecureServer {
     onFirstBytes(socket, (bytes) => {
       isSilent = false;
       clearTimeout(idleTimer);
-      if (bytes[0] !== tlsHandshakeRecordType)
+      if (bytes[0] !== tlsHandshakeRecordType) {
+        this.options.onRefused(socket);
         return rejectConnection(socket.resume(), 400, plaintextMessage, 'PROTOCOL');
+      }
       this.firstBytes.set(socket, bytes);
       this.handshakeQueue.accept(socket.once('end', destroyOnEnd), bytes.includes(alpnProtocols.member));
     });
@@ -151,6 +156,12 @@ export class SecureServer {
       else socket.destroy();
     };
     setTimeout(() => setImmediate(check), this.options.limits.httpTimeoutMs / handshakeCheckCount).unref();
+  }
+
+  /** OpenSSL reports an unsupported version or an alert. A client that only disconnects causes ECONNRESET instead. */
+  private onHandshakeError({ code }: NodeJS.ErrnoException, socket: TLSSocket): void {
+    const tcpSocket = this.handshakingSockets.get(connectionKey(socket));
+    if (tcpSocket !== undefined && code?.startsWith('ERR_SSL_') === true) this.options.onRefused(tcpSocket);
   }
 
   private onSecureConnection(socket: TLSSocket, serve: (socket: Socket) => void): void {
@@ -173,6 +184,7 @@ export class SecureServer {
         reason: message,
       });
       socket.on('error', () => socket.destroy());
+      this.options.onRefused(tcpSocket);
       rejectConnection(socket, 403, message, code);
       return;
     }

@@ -3,13 +3,15 @@
 
 import { generateKeyPairSync } from 'node:crypto';
 import { get } from 'node:https';
-import { connect as connectPlain, createServer as createPlainServer } from 'node:net';
+import { connect as connectPlain, createServer as createPlainServer, type Socket } from 'node:net';
 import { createServer, connect, type ConnectionOptions, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Identity } from '../../src/base/env.js';
 import { Credentials } from '../../src/certificates/credentials.js';
 import { connect as connectClient } from '../../src/client/index.js';
 import { validityForDays } from '../../src/cli/certificates/ca.js';
+import { Admission } from '../../src/transport/admission.js';
+import { ReconnectStorm } from '../../src/transport/reconnect-storm.js';
 import type { TlsPolicy } from '../../src/transport/tls-policy.js';
 import { caOf, early, expired, foreign, foreignLeaf, issued, type TestLeaf } from '../certificates/helpers.js';
 import { freePorts } from '../ports.js';
@@ -22,6 +24,7 @@ const n2 = issued(ca, 'node/n2');
 const orders = issued(ca, 'user/orders');
 const member = { ALPNProtocols: ['kvorum-raft'], at: '/raft' };
 const client = { ALPNProtocols: ['http/1.1'], at: '/client' };
+const oldTls = { minVersion: 'TLSv1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
 
 /** What a node of the cluster shop starts with. */
 function policyOf(
@@ -565,4 +568,21 @@ describe('a peer that is no longer trusted', () => {
     await until(() => guests.every(({ closed }) => closed), 'the end of all');
     expect(linked()).toBe(0);
   });
+});
+
+test.each<[string, (port: number) => Socket]>([
+  ['plaintext', (port) => connectPlain(port, '127.0.0.1').end(upgradeRequest('/client'))],
+  ['no certificate', (port) => connect({ port, host: '127.0.0.1', rejectUnauthorized: false })],
+  ['an old version of TLS', (port) => connect({ port, host: '127.0.0.1', maxVersion: 'TLSv1.1', ...oldTls })],
+])('clients that are refused for %s are no reconnect storm', async (_name, dial) => {
+  const onAbandoned = vi.spyOn(ReconnectStorm.prototype, 'onAbandoned');
+  closers.push(() => onAbandoned.mockRestore());
+  const onClosed = vi.spyOn(Admission.prototype, 'remove');
+  closers.push(() => onClosed.mockRestore());
+  const node = await startNode({ tls: policyOf(n1) });
+  dial(node.port)
+    .on('error', () => undefined)
+    .resume();
+  await until(() => onClosed.mock.calls.length > 0, 'the node to close the connection');
+  expect(onAbandoned).not.toHaveBeenCalled();
 });
