@@ -167,12 +167,22 @@ export class ApiMounts {
     if (known !== undefined) return known;
     const connection = new ApiConnection(socket, this.options);
     this.openConnections.set(socket, connection);
-    // Node's HTTP parser bypasses input-slicer.ts unless the socket has a data listener. It may be running right now.
-    if (this.openConnections.size > crowdConnectionsMin) setImmediate(() => socket.on('data', () => undefined));
+    if (this.openConnections.size > crowdConnectionsMin) exposeInputToSlicer(socket);
     socket.once('close', () => {
       this.openConnections.delete(socket);
       connection.exchange?.abort();
     });
     return connection;
   }
+}
+
+/**
+ * Node's HTTP parser bypasses input-slicer.ts unless the socket has a data listener. The listener must be added outside
+ * the parser's callbacks, and while the socket is reading: Node would never resume a socket that the parser has paused.
+ */
+function exposeInputToSlicer(socket: Socket): void {
+  setImmediate(() => {
+    if (socket.isPaused()) socket.once('resume', () => exposeInputToSlicer(socket));
+    else socket.on('data', () => undefined);
+  });
 }

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { crowdConnectionsMin } from '../../src/transport/api-mounts.js';
 import { disconnectCost, inputCostPerTickMax } from '../../src/transport/input-slicer.js';
 import { stormAbandonedMin } from '../../src/transport/reconnect-storm.js';
@@ -73,14 +73,15 @@ test.each(['destroy', 'resetAndDestroy'] as const)(
   },
 );
 
+const post = (bytes: number): string =>
+  `POST /size HTTP/1.1\r\nhost: node\r\ncontent-length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
+
 test('a crowd of HTTP connections gets every response, also to a later request with a large body', async () => {
   const { network, port } = await startNode();
   network.mount('/size', async (request) => {
     request.admit();
     return { status: 200, headers: {}, body: `size=${(await request.readBodyBytes(1_000_000)).length};` };
   });
-  const post = (bytes: number): string =>
-    `POST /size HTTP/1.1\r\nhost: node\r\ncontent-length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`;
   const crowd = dial(port, crowdConnectionsMin + 50, post(0));
   await Promise.all(crowd.map((socket) => once(socket, 'data')));
   await Promise.all(
@@ -90,4 +91,32 @@ test('a crowd of HTTP connections gets every response, also to a later request w
       expect(String(await once(socket, 'data'))).toContain(`size=${bytes};`);
     }),
   );
+});
+
+test('in a crowd, a first request whose large body is read late gets its response', async () => {
+  const { network, port } = await startNode();
+  network.mount('/size', async (request) => {
+    request.admit();
+    // The parser pauses the socket while the body is not read, as during the verification of a token.
+    for (let tick = 0; tick < 20; tick++) await new Promise(setImmediate);
+    return { status: 200, headers: {}, body: `size=${(await request.readBodyBytes(1_000_000)).length};` };
+  });
+  await Promise.all(dial(port, crowdConnectionsMin, post(0)).map((socket) => once(socket, 'data')));
+  const responses = await Promise.all(dial(port, 10, post(500_000)).map((socket) => once(socket, 'data')));
+  for (const response of responses) expect(String(response)).toContain('size=500000;');
+});
+
+const upgrade = (path: string, header: string): string =>
+  `GET ${path} HTTP/1.1\r\nhost: node\r\nconnection: upgrade\r\nupgrade: websocket\r\n${header}\r\n\r\n`;
+
+test.each([
+  ['a TLS handshake', '\x16\x03\x01\x00\x01\x01'],
+  ['an unknown path', upgrade('/other', 'sec-websocket-version: 13')],
+  ['an origin', upgrade('/client', 'origin: https://page.example')],
+  ['an invalid upgrade', upgrade('/client', 'sec-websocket-version: 1')],
+])('clients that are refused for %s are no reconnect storm', async (_name, request) => {
+  const report = vi.fn();
+  const { port } = await startNode({ report });
+  await Promise.all(dial(port, 2 * stormAbandonedMin, request).map((socket) => once(socket.resume(), 'close')));
+  expect(report).not.toHaveBeenCalledWith(expect.objectContaining({ kind: 'reconnectStorm' }));
 });
