@@ -1,5 +1,6 @@
 // Under a memory limit, a node refuses a client only if memory is really short.
 
+import { readFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { expect, test, vi } from 'vitest';
 import { createClientMemoryCheck } from '../../src/server/resources/client-memory.js';
@@ -7,6 +8,7 @@ import { limitHeapGrowth } from '../../src/server/resources/heap-growth.js';
 import { Admission } from '../../src/transport/admission.js';
 import { defaultTransportLimits } from '../../src/transport/limits.js';
 
+vi.mock('node:fs', { spy: true });
 vi.mock('node:v8', () => ({
   setFlagsFromString: vi.fn(),
   getHeapStatistics: () => ({ used_heap_size: 100 * 2 ** 20 }),
@@ -31,6 +33,15 @@ test('beyond the assured clients, the used memory decides, and a client that lea
 
 test.runIf(process.platform === 'linux')("it reads the process's own memory", () => {
   expect([2 ** 20, 2 ** 40].map((limitBytes) => createClientMemoryCheck(0, limitBytes)(1))).toEqual([false, true]);
+});
+
+test('without RssAnon, as on gVisor, it reads the resident size', () => {
+  const isAdmitted = (limitBytes: number): boolean => {
+    const hasMemoryForClient = createClientMemoryCheck(0, limitBytes);
+    vi.mocked(readFileSync).mockReturnValueOnce('Name:\tnode\nVmRSS:\t1000 kB\n');
+    return hasMemoryForClient(1);
+  };
+  expect([2 ** 20, 2 ** 40].map(isAdmitted)).toEqual([false, true]);
 });
 
 test('with a crowd, the heap may grow only by a share of the free memory', () => {

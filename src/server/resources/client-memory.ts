@@ -32,10 +32,14 @@ export function createClientMemoryCheck(
   };
 }
 
-/** Leaves out the mapped tables, which the kernel can drop. Only Linux has a memory limit that the node reads. */
+/**
+ * Leaves out the mapped tables, which the kernel can drop. Sandboxes such as gVisor have no `RssAnon`, so the whole
+ * resident size counts there. Only Linux has a memory limit that the node reads.
+ */
 function readAnonymousBytes(): number {
   try {
-    return 1_024 * Number(/^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? Infinity);
+    const kibibytes = /^RssAnon:\s+(\d+) kB$/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1];
+    return kibibytes === undefined ? process.memoryUsage.rss() : 1_024 * Number(kibibytes);
   } catch {
     return Infinity;
   }
