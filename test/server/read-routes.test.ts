@@ -36,3 +36,16 @@ test.each([30, 300])('%i clients cost at most one frame each, and leave nothing 
   for (const client of clients) routes.onClosed(client);
   expect(routes.servingFollowers).toEqual([]);
 });
+
+test.each([
+  [30, ['n2', 'n3']],
+  [150, ['n2']],
+])('with a round trip of %i ms, a follower that is in use leaves %j eligible', (roundTripMs, expected) => {
+  const followers = new EligibleFollowers();
+  const choices = [1, 2, 3, 4].map((tick) => {
+    const near = { peer: 'n2', matchIndex: tick, lastContactMs: tick, roundTripMs: 1 };
+    const sample = { commitIndex: tick, followers: [near, { ...near, peer: 'n3', roundTripMs }] };
+    return followers.choose(sample, ['n3'], () => true);
+  });
+  expect(choices.at(-1)).toEqual(expected);
+});

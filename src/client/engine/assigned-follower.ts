@@ -15,8 +15,6 @@ const slowGetsMax = 3;
 const pauseMsMin = 250;
 const pauseMsMax = 60_000;
 const stableAttemptMs = 30_000;
-/** Only gets are timed, so a client that sends none compares the ping times again after this long. */
-const uncheckedMsMax = 60_000;
 
 interface Attempt<Node> {
   readonly node: Node;
@@ -58,17 +56,15 @@ export class AssignedFollower<Node extends ReadCandidate> {
       }
       attempt.isAccepted = true;
       attempt.checkedAtMs = nowMs;
-    } else if (nowMs - attempt.checkedAtMs >= uncheckedMsMax) {
-      this.attempt = undefined;
-      return undefined;
     }
     return request.traits.requiredFormatLevel(request.request) <= node.formatLevelMax ? node : undefined;
   }
 
   private beginAttempt(nodes: ReadonlyMap<string, Node>, nowMs: number): Attempt<Node> | undefined {
     for (const node of nodes.values()) {
-      if (node.nodeId === this.followerId && node.state === 'ready')
-        return { node, startedAtMs: nowMs, isAccepted: false, pingCount: 0, slowGetCount: 0, checkedAtMs: nowMs };
+      if (node.nodeId !== this.followerId || node.state !== 'ready') continue;
+      node.readStats.scanLatencyMs = 0;
+      return { node, startedAtMs: nowMs, isAccepted: false, pingCount: 0, slowGetCount: 0, checkedAtMs: nowMs };
     }
     return undefined;
   }
@@ -92,5 +88,5 @@ function isSlow(attempt: Attempt<ReadCandidate>, leader: ReadCandidate): boolean
     attempt.checkedAtMs = sampledAtMs;
     attempt.slowGetCount = isSlower(lastSampleMs, leader.readStats.readLatencyMs) ? attempt.slowGetCount + 1 : 0;
   }
-  return attempt.slowGetCount >= slowGetsMax;
+  return attempt.slowGetCount >= slowGetsMax || attempt.node.readStats.hasSlowerScansThan(leader.readStats);
 }

@@ -271,6 +271,7 @@ export class Connection implements LinkOwner, RequestConnection {
   forgetRequest(request: SentRequest, isSilent: boolean): void {
     const isOutstanding = this.requestsInFlight.delete(request.requestId);
     if (!request.isWrite) this.outstandingReadCount--;
+    this.readStats.recordAbandoned(request, this.context.env.clock.nowMs());
     if (!isOutstanding || isSilent) return;
     this.outbox.add({ kind: 'cancel', requestId: request.requestId }, undefined, 0);
   }
@@ -467,7 +468,7 @@ export class Connection implements LinkOwner, RequestConnection {
     }
     this.requestsInFlight.delete(frame.requestId);
     if (!request.isWrite) this.outstandingReadCount--;
-    if (frame.kind === 'getResponse') this.readStats.recordLatency(request, nowMs);
+    if (frame.kind !== 'error') this.readStats.recordLatency(request, nowMs);
     this.events.onResponse(this, request, frame);
   }
 

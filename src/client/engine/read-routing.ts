@@ -59,7 +59,8 @@ export class ReadRouter<Node extends ReadCandidate> {
     if (preferredFollower !== undefined) {
       const isQuicker =
         preferredFollower.readStats.sampleCount > 0 &&
-        preferredFollower.readStats.readLatencyMs < dropFollowerLatencyRatio * leader.readStats.readLatencyMs;
+        preferredFollower.readStats.readLatencyMs < dropFollowerLatencyRatio * leader.readStats.readLatencyMs &&
+        !preferredFollower.readStats.hasSlowerScansThan(leader.readStats);
       const isSampleRecent = nowMs - preferredFollower.readStats.sampledAtMs < latencySampleAgeMsMax;
       if (!isQuicker || !isSampleRecent || !isEligibleForRead(preferredFollower, request, nowMs))
         this.preferredFollower = undefined;
@@ -129,6 +130,7 @@ export class ReadRouter<Node extends ReadCandidate> {
       return undefined;
     }
     if (this.latencyTrialReadCount++ === readsPerLatencyTrialMax) {
+      node.readStats.scanLatencyMs = 0;
       this.preferredFollower = node;
       this.latencyTrialNode = undefined;
     }

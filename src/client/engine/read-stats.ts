@@ -2,14 +2,22 @@
 // a while to reject a read that needs recent data. After such a rejection, these reads go to other nodes for some time.
 // The node can still serve stale reads.
 
+import { isRoutedKind } from '../../wire/clients/read-routes.js';
 import type { EngineContext } from './context.js';
 import type { PendingRequest, SentRequest } from './pending-request.js';
+
+/** A scan that takes this long is quick, whatever the leader's scans take. */
+const quickScanMsMax = 25;
+/** A get that takes this long has probably waited for the disk. Quick gets of cached keys must not hide it. */
+const stalledGetMsMin = 500;
 
 export class ReadStats {
   /** How many `nearest` reads this node received recently. */
   recentReadCount = 0;
   /** Milliseconds that a linearizable get takes here, smoothed; 0 before the first. */
   readLatencyMs = 0;
+  /** The same for other linearizable reads and for stalled gets. It starts at 0 whenever reads move to this node. */
+  scanLatencyMs = 0;
   /**
    * The number of samples in `readLatencyMs` since the node connected or its last trial (a few test reads, see
    * `ReadRouter`) began.
@@ -30,6 +38,7 @@ export class ReadStats {
   reset(): void {
     this.laggingUntilMs = -Infinity;
     this.readLatencyMs = 0;
+    this.scanLatencyMs = 0;
     this.sampleCount = 0;
   }
 
@@ -39,16 +48,30 @@ export class ReadStats {
     this.sampleCount = 0;
   }
 
-  /**
-   * Records the latency of a get. Takes one sample per round trip, because gets in one message take the same
-   * time.
-   */
+  /** Records the latency of a response. Gets give one sample per round trip, because those in one message take the same time. */
   recordLatency(request: SentRequest, nowMs: number): void {
-    if (request.sentAtMs < this.sampledAtMs || !isLatencySample(request)) return;
+    if (!isTimedRead(request)) return;
     const tookMs = nowMs - request.sentAtMs;
-    this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : 0.75 * this.readLatencyMs + 0.25 * tookMs;
+    const isGet = isLatencySample(request);
+    if (!isGet || tookMs >= stalledGetMsMin) this.scanLatencyMs = smooth(this.scanLatencyMs, tookMs);
+    if (!isGet || request.sentAtMs < this.sampledAtMs) return;
+    this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : smooth(this.readLatencyMs, tookMs);
     this.lastSampleMs = tookMs;
     this.sampledAtMs = nowMs;
+  }
+
+  /** A read that has timed out or was aborted would have taken at least as long as it has waited. */
+  recordAbandoned(request: SentRequest, nowMs: number): void {
+    if (!isTimedRead(request) || !request.isTransmitted) return;
+    this.scanLatencyMs = Math.max(this.scanLatencyMs, smooth(this.scanLatencyMs, nowMs - request.sentAtMs));
+  }
+
+  /**
+   * Whether this follower's scans are much slower than the leader's were. Scans differ in size, so this can be wrong,
+   * which only returns the reads to the leader for a while.
+   */
+  hasSlowerScansThan(leader: ReadStats): boolean {
+    return isSlower(this.scanLatencyMs, Math.max(quickScanMsMax, leader.scanLatencyMs, leader.readLatencyMs));
   }
 
   /** Records that the node served the request, or rejected it as temporarily unavailable. */
@@ -62,6 +85,14 @@ export class ReadStats {
   canServe(request: PendingRequest, nowMs: number): boolean {
     return !request.needsSeenRevision || this.laggingUntilMs <= nowMs;
   }
+}
+
+function smooth(averageMs: number, sampleMs: number): number {
+  return 0.75 * averageMs + 0.25 * sampleMs;
+}
+
+function isTimedRead({ request, needsLatestState }: PendingRequest): boolean {
+  return needsLatestState && isRoutedKind(request.kind);
 }
 
 /**
