@@ -2,11 +2,21 @@
 
 all_code=(. ':!*.md' ':!docs/images')
 
+# The modules that `kvorum sim` loads, and the files that decide how they are built and run. If the modules cannot be
+# listed, all sources count.
+simulator_code() {
+  printf '%s\n' .ci bin scripts 'package*.json' 'tsconfig*.json'
+  node scripts/list-imports.js src/cli/commands/sim.ts || echo src
+}
+
 # code_of STAGE: everything but the pages, less what the stage is known not to use. A new file is thus an input by default.
 code_of() {
+  if [[ $1 == *seeds ]]; then
+    simulator_code
+    return
+  fi
   printf '%s\n' "${all_code[@]}"
   case $1 in
-    seeds | new-seeds) printf ':!%s\n' .github bench deploy examples test ;;
     compose | systemd | kubernetes | endurance | toolchains) printf ':!%s\n' .github bench '*.test.ts' ;;
     sweep | sweep-all | network | package-managers)
       printf ':!%s\n' .github bench test/mutants '*.slow.test.ts' '*.e2e.test.ts' 'test/e2e/*.test.ts'

@@ -37,6 +37,22 @@ check_recording() {
 
 can_record() { check_recording && for_inputs "$1" is_unchanged; }
 
+# run_mutants COMMAND...: runs all mutants once for each version. After they have passed, it passes `--since` that commit.
+run_mutants() {
+  local record baseline
+  record=.kvorum/release/mutants-$(package_version).commit
+  baseline=$(cat "$record" 2>/dev/null)
+  if [ -n "$baseline" ] && [ "$baseline" != "$commit" ] && git merge-base --is-ancestor "$baseline" "$commit" 2>/dev/null; then
+    "$@" --since "$baseline"
+    return
+  fi
+  rm -f "$record"
+  "$@" || return
+  if can_record mutants; then mkdir -p .kvorum/release && echo "$commit" >"$record"; fi
+}
+
+package_version() { node --print 'require("./package.json").version'; }
+
 # Prints the required stages that have not passed on the commit, and fails if there are any.
 report_pending() {
   local name pending=()

@@ -55,6 +55,11 @@ vitest_run() {
   npx vitest run "${report[@]}" "${@:2}" 2>&1 | tee "$scratch/$1.log"
 }
 
+# test_node_internals VERSION: the tests of the code that relies on Node's internals, which ARCHITECTURE.md lists.
+test_node_internals() {
+  with_node "$1" vitest_run "node-$1-internals" --project e2e crowds.e2e forced-exit.e2e client-memory.e2e
+}
+
 # Prints the result of each selected stage and the totals. Fails unless every selected stage ran and passed.
 summarize() {
   # The JSON reports omit errors outside of tests.

@@ -94,6 +94,32 @@ test.each([
   expect(release([], command).pending).toBe('second');
 });
 
+test('all mutants run until they have passed once for a version, and afterwards only those of later changes', () => {
+  const runMutants = (result: string): string => {
+    release(['second'], `runner() { echo "$*" >.kvorum/arguments; ${result}; }; mkdir -p .kvorum; run_mutants runner`);
+    return String(shell('cat .kvorum/arguments')).trim();
+  };
+  expect(runMutants('false')).toBe('');
+  shell(commitChange('src/code.ts'));
+  expect(runMutants('true')).toBe('');
+  const since = `--since ${String(shell('git rev-parse HEAD')).trim()}`;
+  for (const result of ['false', 'true', 'true']) {
+    shell(commitChange('src/code.ts'));
+    expect(runMutants(result)).toBe(since);
+  }
+  shell(`sed -i.log 's/"version": "/&1/' package.json && ${commitChange('src/code.ts')}`);
+  expect(runMutants('true')).toBe('');
+});
+
+test("the seeds depend on the simulator's modules, including its worker, and on no other source", () => {
+  const script = 'source .ci/inputs.sh && code_of seeds';
+  const inputs = String(execFileSync('bash', ['-c', script], { cwd: root })).split('\n');
+  const used = ['src/raft/raft.ts', 'src/client/engine/engine.ts', 'src/cli/sim/worker.ts', 'package*.json'];
+  expect(inputs).toEqual(expect.arrayContaining(used));
+  for (const unused of ['.', 'src', 'src/cli/commands/chaos.ts', 'src/cli/commands/forced-exit.ts'])
+    expect(inputs).not.toContain(unused);
+});
+
 const releaseFiles = testFiles.filter((file) => file.endsWith('.release.test.ts'));
 
 test.each([
