@@ -34,7 +34,7 @@ export const sessionSequenceWindow = 2_048;
 export const addressesMax = 64;
 
 /** Streams open on one connection. More are rejected with OVERLOADED. */
-export const streamsMax = 1_000;
+export const streamsMax = 4_000;
 
 /**
  * The maximum number of a client's updates that may wait for earlier updates of the same key. More are

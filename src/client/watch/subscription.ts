@@ -21,6 +21,7 @@ import type { StreamHandle } from '../engine/streams.js';
 import { retryActionFor } from '../engine/retry-policy.js';
 import { Entry } from '../entry.js';
 import type { WatchPosition } from '../options.js';
+import { warnOfWaitingWatch } from './waiting-warning.js';
 import { WatchEvent, type WatchBatch, type WatchStatus } from './types.js';
 
 /** The request sent to each node; its start position advances. */
@@ -64,6 +65,8 @@ const nodeSwitchDelayMsMax = 1_000;
  * version.
  */
 const unsupportedResponsesMax = 8;
+/** After this many OVERLOADED responses, which take about a second, a watch has tried every node. */
+const overloadedResponsesToWarn = 8;
 /**
  * The smallest jump in revisions that the client treats as a restore. A restore raises revisions by 2^32 or
  * more (kv/backup/writer.ts), and a watch sees that jump minus the writes made after the backup. The node
@@ -111,6 +114,7 @@ export class Subscription {
   private receivedAtMs = 0;
   private failureCount = 0;
   private unsupportedResponseCount = 0;
+  private overloadedResponseCount = 0;
   private isClosed = false;
 
   constructor(engine: SubscriptionEngine, query: WatchQuery, sink: SubscriptionSink) {
@@ -185,6 +189,8 @@ export class Subscription {
       this.fail(error);
       return;
     }
+    if (code === 'OVERLOADED' && ++this.overloadedResponseCount >= overloadedResponsesToWarn)
+      warnOfWaitingWatch(this.engine, error);
     this.state = 'stalled';
     const pauseMs = exponentialBackoffMs(this.failureCount++, reopenDelayMsMin, reopenDelayMsMax);
     this.engine.sleepRandom(0, pauseMs, () => this.open());
@@ -224,6 +230,7 @@ export class Subscription {
     this.receivedAtMs = this.engine.nowMs();
     this.failureCount = 0;
     this.unsupportedResponseCount = 0;
+    this.overloadedResponseCount = 0;
     const requested = this.cursor;
     let batch: WatchBatch | undefined;
     for (const frame of decodeWatchFrames(payload)) {

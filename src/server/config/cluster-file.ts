@@ -23,6 +23,7 @@ import { httpSchema, type HttpConfig } from './http.js';
 import { jwtSchema, type JwtConfig } from './jwt.js';
 import { countFittingClients, defaultBufferedBytesMax, splitMemoryBudget } from './memory-budget.js';
 import {
+  defaultConnectionStreamsMax,
   defaultNodeConfig,
   nodeSettings,
   validateNodeConfig,
@@ -336,11 +337,12 @@ export function resolveNodeConfig(
     limitBytes,
   );
   const bufferedBytesMax = defaultBufferedBytesMax(budgetBytes, limitBytes);
+  const connectionStreamsMax = defaultConnectionStreamsMax(limits?.streamsMax);
   const node: NodeConfig = {
     ...defaultNodeConfig,
     raft: { ...defaultNodeConfig.raft, ...raft, ...resolveRaftTimeouts(raft), entryCacheBytesMax },
     wal: walConfig,
-    limits: { ...defaultNodeConfig.limits, bufferedBytesMax, ...limits },
+    limits: { ...defaultNodeConfig.limits, bufferedBytesMax, connectionStreamsMax, ...limits },
     store: { ...defaultNodeConfig.store, ...store, cacheBytesMax, groupBytesMax },
     history: { ...defaultNodeConfig.history, ...history },
     // If compaction began only above the quota, the log would reject writes forever.

@@ -2,7 +2,13 @@
 // fills in its defaults.
 
 import type { ClusterConfig } from './cluster-file.js';
-import { defaultNodeConfig, nodeSettings, type NodeConfig, type SettingGroup } from './node-config.js';
+import {
+  defaultConnectionStreamsMax,
+  defaultNodeConfig,
+  nodeSettings,
+  type NodeConfig,
+  type SettingGroup,
+} from './node-config.js';
 import { resolveChangedRaftTimeouts } from './raft-timeouts.js';
 
 /** The settings of a node. A group or a setting that is left out has its default. */
@@ -23,5 +29,7 @@ export function withClusterDefaults({ listenOf = new Map(), node = {}, ...rest }
   );
   const merged = { ...defaultNodeConfig, ...node, ...Object.fromEntries(groups) } as NodeConfig;
   const raft = { ...merged.raft, ...resolveChangedRaftTimeouts(node.raft) };
-  return { ...rest, listenOf, node: { ...merged, raft } };
+  const connectionStreamsMax =
+    node.limits?.connectionStreamsMax ?? defaultConnectionStreamsMax(node.limits?.streamsMax);
+  return { ...rest, listenOf, node: { ...merged, raft, limits: { ...merged.limits, connectionStreamsMax } } };
 }

@@ -92,7 +92,8 @@ const limitsSettings = {
     min: 1,
     max: streamsMax,
     unit: 'count',
-    description: 'streams open on one connection',
+    description:
+      'streams open on one connection; unless it is set, it grows to 4% of limits.streamsMax, which gives 4,000',
   },
   streamsMax: {
     default: 100_000,
@@ -267,7 +268,7 @@ export type NodeConfig = {
   readonly sliceMs: Millis;
 };
 
-/** The default value of every node setting. */
+/** The default value of every node setting. A few that you leave out are adjusted to other settings or to the machine. */
 export const defaultNodeConfig: NodeConfig = {
   raft: defaultValues(nodeSettings.raft),
   wal: defaultValues(nodeSettings.wal),
@@ -308,3 +309,8 @@ export function changedSettings(before: NodeConfig, after: NodeConfig): string[]
 
 /** The maximum number of voting members in a cluster. */
 export const membersMax = 7;
+
+/** @internal The value of `limits.connectionStreamsMax` unless it is set. A task worker needs up to five streams. */
+export function defaultConnectionStreamsMax(nodeStreamsMax: number = defaultNodeConfig.limits.streamsMax): number {
+  return Math.max(defaultNodeConfig.limits.connectionStreamsMax, Math.floor(nodeStreamsMax / 25));
+}

@@ -3,6 +3,7 @@
 // file.
 
 import {
+  defaultConnectionStreamsMax,
   defaultNodeConfig,
   nodeSettings,
   validateNodeConfig,
@@ -29,6 +30,7 @@ export function buildNodeConfig(knobs: Knobs, logEntriesMax = knobs.snapshotLogE
       applyBytesMax: knobs.applyBytesMax,
       entryCacheBytesMax: knobs.entryCacheBytesMax,
     },
+    limits: { ...defaultNodeConfig.limits, connectionStreamsMax: defaultConnectionStreamsMax() },
     wal: { segmentBytes: knobs.segmentBytes, quotaBytes: knobs.quotaBytes },
     snapshot: {
       logEntriesMax: logEntriesMax ?? snapshot.logEntriesMax,
