@@ -29,6 +29,8 @@ export interface ApiRequest {
    * limit, `client` is asked who the caller is, to choose a connection to evict. Default: a user.
    */
   admit(client?: () => ClientKind): void;
+  /** Sends one TCP keep-alive probe, which keeps the connection in a firewall's table. The caller sees no bytes. */
+  sendTcpProbe?(): void;
   /**
    * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and
    * with `ABORTED` if the caller disconnects. A large body is `OVERLOADED` while the node holds too many others.

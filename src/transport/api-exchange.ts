@@ -27,6 +27,11 @@ const directStringWriteLengthMax = 16 * 1_024;
 const emptyBytes = new Uint8Array(0);
 const crlf = Buffer.from('\r\n');
 
+/** Keep-alive is enabled for less than the second after which the kernel would repeat its probe. */
+const tcpProbeWindowMs = 300;
+/** The shortest idle time that Node can set. */
+const tcpProbeIdleMs = 1_000;
+
 export class ApiExchange implements ApiRequest {
   readonly method: string;
   readonly path: string;
@@ -84,6 +89,16 @@ export class ApiExchange implements ApiRequest {
 
   admit(client?: () => ClientKind): void {
     this.caller.admit(client);
+  }
+
+  /**
+   * Enabling keep-alive on an idle socket sends a probe at once. If it stayed enabled, Node's fixed settings would end
+   * the connection after an outage of ten seconds, and a client that only listens would never learn of that.
+   */
+  sendTcpProbe(): void {
+    const { socket } = this.request;
+    socket.setKeepAlive(true, tcpProbeIdleMs);
+    setTimeout(() => socket.setKeepAlive(false), tcpProbeWindowMs).unref();
   }
 
   readBodyBytes(bytesMax: number): Promise<Uint8Array> {

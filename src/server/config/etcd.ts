@@ -28,9 +28,9 @@ export interface EtcdConfig {
    */
   readonly progressMs?: number | undefined;
   /**
-   * What a quiet watch of the JSON gateway receives every 15 seconds: a `space`, a `progress` notification, or `none`.
-   * `auto` sends a notification to the user agents `python-requests`, `aiohttp` and `AnyEvent-HTTP`, and a space to
-   * other clients. Default: `auto`.
+   * What a quiet watch of the JSON gateway receives every 15 seconds: a `space`, a `progress` notification, or `none`,
+   * which is a TCP probe without data. `auto` sends a notification to the user agents `python-requests`, `aiohttp` and
+   * `AnyEvent-HTTP`, and a space to other clients. Default: `none`.
    */
   readonly jsonHeartbeat?: 'auto' | 'space' | 'progress' | 'none' | undefined;
 }

@@ -1,6 +1,6 @@
 // Keep-alive streams on a node that loses its leader, and quiet watches of the JSON gateway, in virtual time.
 
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { JsonGateway } from '../../../src/gateway/etcd/json/gateway.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
 import { followerOf } from '../backends.js';
@@ -55,6 +55,8 @@ test('an election ends neither a keep-alive stream nor a watch', async () => {
   expect(await watch.take(1)).toMatchObject([{ events: [{ kv: { key: 'a' } }] }]);
 });
 
+const sendTcpProbe = vi.fn();
+
 /** Returns the HTTP chunks of a JSON watch that is quiet for 31 s, and then gets a change. */
 async function watchQuietly(
   setting: ConstructorParameters<typeof JsonGateway>[2],
@@ -62,6 +64,7 @@ async function watchQuietly(
   start_revision = 0,
 ) {
   const abort = new AbortController();
+  sendTcpProbe.mockClear();
   const { stream } = await new JsonGateway(node.server, node.backend, setting).handle({
     method: 'POST',
     path: '/v3/watch',
@@ -72,6 +75,7 @@ async function watchQuietly(
     remote: { address: '127.0.0.1', isLocal: true },
     signal: abort.signal,
     admit: () => undefined,
+    sendTcpProbe,
     readBodyBytes: () =>
       Promise.resolve(Buffer.from(JSON.stringify({ create_request: { key: btoa('a'), start_revision } }))),
   });
@@ -89,20 +93,23 @@ async function watchQuietly(
 }
 
 test.each([
-  [undefined, 'lua-resty-http/0.17', [' ', ' ']],
+  ['auto', 'lua-resty-http/0.17', [' ', ' ']],
   ['space', 'python-requests/2.28', [' ', ' ']],
   ['none', 'python-requests/2.28', []],
+  [undefined, 'python-requests/2.28', []],
+  [undefined, 'lua-resty-http/0.17', []],
 ] as const)('with the setting %s, a quiet JSON watch of %s gets no message', async (setting, userAgent, heartbeats) => {
   const grpc = node.open('Watch.Watch').send({ create_request: { key: 'quiet' } });
   await grpc.take(1);
   expect((await watchQuietly(setting, userAgent)).slice(1, -1)).toEqual(heartbeats);
+  expect(sendTcpProbe).toHaveBeenCalledTimes(2 - heartbeats.length);
   expect(grpc.responses).toEqual([]);
 });
 
 test.each([
-  [undefined, 'python-requests/2.28', 'now'],
-  [undefined, 'Python/3.11 aiohttp/3.8.4', 'now'],
-  [undefined, 'Mozilla/5.0 (compatible; U; AnyEvent-HTTP/2.25)', 'now'],
+  ['auto', 'python-requests/2.28', 'now'],
+  ['auto', 'Python/3.11 aiohttp/3.8.4', 'now'],
+  ['auto', 'Mozilla/5.0 (compatible; U; AnyEvent-HTTP/2.25)', 'now'],
   ['progress', 'curl/8', 'the next revision'],
 ] as const)(
   'with the setting %s, a quiet JSON watch of %s from %s gets progress notifications',

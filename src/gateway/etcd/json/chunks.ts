@@ -10,7 +10,8 @@ const resultEnd = Buffer.from('}\n');
 /** Without a newline, it becomes leading whitespace of the next message. lua-resty-etcd would fail on an empty line. */
 const space = Buffer.from(' ');
 
-export type JsonHeartbeat = 'space' | 'progress' | 'none';
+/** What a quiet watch gets. A function sends no bytes, and keeps the connection open by other means. */
+export type JsonHeartbeat = 'space' | 'progress' | (() => void);
 
 /** The buffers of one message. */
 type Chunk = readonly Uint8Array[];
@@ -48,8 +49,10 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
   }
 
   sendHeartbeat(sendProgress: () => void): void {
+    if (this.isEnded) return;
     if (this.heartbeat === 'progress') sendProgress();
-    else if (this.heartbeat === 'space' && !this.isEnded) this.push([space]);
+    else if (this.heartbeat === 'space') this.push([space]);
+    else this.heartbeat();
   }
 
   waitForDrain(): Promise<void> {

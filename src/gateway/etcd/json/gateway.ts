@@ -20,6 +20,7 @@ import { parseBody } from './body.js';
 import { ChunkStream, type JsonHeartbeat } from './chunks.js';
 
 type Request = MethodRequest<MethodName>;
+type HeartbeatSetting = 'auto' | 'space' | 'progress' | 'none';
 
 const bodyBytesMax = 3 * 1_048_576;
 const responseHeaders = { 'content-type': 'application/json', 'x-content-type-options': 'nosniff' } as const;
@@ -51,12 +52,12 @@ export class JsonGateway {
   private readonly server: EtcdServer;
   private readonly backend: Pick<Backend, 'env' | 'classifyClient'>;
   private readonly parseQueue: ParseQueue;
-  private readonly heartbeat: JsonHeartbeat | 'auto';
+  private readonly heartbeat: HeartbeatSetting;
 
   constructor(
     server: EtcdServer,
     backend: Pick<Backend, 'env' | 'classifyClient'>,
-    heartbeat: JsonHeartbeat | 'auto' = 'auto',
+    heartbeat: HeartbeatSetting = 'none',
   ) {
     this.heartbeat = heartbeat;
     this.server = server;
@@ -91,12 +92,13 @@ export class JsonGateway {
   }
 
   /**
-   * APISIX takes a message that it did not request for lost data. A client that parses each chunk as JSON needs such
-   * a message, because it fails on a space.
+   * Any byte resets the read timeout with which some clients limit their wait, so by default there is none. With `auto`,
+   * clients that parse each chunk get a notification, because they fail on a space.
    */
-  private chooseHeartbeat({ headers }: ApiRequest): JsonHeartbeat {
+  private chooseHeartbeat(request: ApiRequest): JsonHeartbeat {
+    if (this.heartbeat === 'none') return () => request.sendTcpProbe?.();
     if (this.heartbeat !== 'auto') return this.heartbeat;
-    return chunkParsingUserAgents.test(String(headers['user-agent'])) ? 'progress' : 'space';
+    return chunkParsingUserAgents.test(String(request.headers['user-agent'])) ? 'progress' : 'space';
   }
 
   private createCall(request: ApiRequest): EtcdCall {

@@ -28,7 +28,7 @@ const progressRetryMsMax = 500;
 const progressThrottleWatcherCount = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
-/** A stream without pings gets a heartbeat after this much silence, so that firewalls and proxies keep its connection. */
+/** A stream without pings gets a heartbeat after this much silence, so that firewalls keep its connection. */
 const heartbeatAfterMs = 15_000;
 
 /** What all watch streams of a node share. */
