@@ -61,7 +61,8 @@ describe('a cluster written by hand', () => {
       node: { store: { groupIntervalMs: 100 }, sliceMs: 3 },
     });
     const store = { ...defaultNodeConfig.store, groupIntervalMs: 100 };
-    expect(node).toEqual({ ...defaultNodeConfig, store, sliceMs: 3 });
+    const limits = { ...defaultNodeConfig.limits, connectionStreamsMax: 4_000 };
+    expect(node).toEqual({ ...defaultNodeConfig, store, limits, sliceMs: 3 });
     expect(listenOf.size).toBe(0);
   });
 

@@ -71,12 +71,21 @@ describe('cluster file', () => {
     expect(loadClusterFile('cluster.example.json').members.length).toBe(3);
   });
 
+  test.each([
+    [{ streamsMax: 200_000 }, 8_000],
+    [{ streamsMax: 2_000 }, 1_000],
+    [{ connectionStreamsMax: 1_000 }, 1_000],
+  ])('with the limits %j, a connection may have %i streams', (limits, expected) => {
+    expect(parseClusterConfig({ members, limits }).node.limits.connectionStreamsMax).toBe(expected);
+  });
+
   test('applies defaults and individual overrides', () => {
     const config = parseClusterConfig({ members, raft: { heartbeatIntervalMs: 20 } }, 'test.json');
     expect(config.members).toEqual(members.map(({ id, address }) => ({ nodeId: id, address })));
     expect(config.node).toEqual({
       ...defaultNodeConfig,
       raft: { ...defaultNodeConfig.raft, heartbeatIntervalMs: 20 },
+      limits: { ...defaultNodeConfig.limits, connectionStreamsMax: 4_000 },
     });
   });
 
