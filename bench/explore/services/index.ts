@@ -1,0 +1,8 @@
+// Sample services for measuring the fault search. Each has a correct form and bugs that only faults expose.
+
+import { boxOffice } from './box-office.js';
+import { dnsController } from './dns-controller.js';
+import { wiki } from './wiki.js';
+import type { Service } from './world.js';
+
+export const services: readonly Service[] = [boxOffice, wiki, dnsController];
