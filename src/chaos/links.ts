@@ -19,6 +19,8 @@ export interface LinkRule {
   refusesConnection?(from: string, to: string): boolean;
   /** Set if `trafficShape` does not apply to the proxies that the programs share. */
   readonly sparesSharedProxies?: boolean;
+  /** Set if `trafficShape` knows those proxies as `sharedProgramDialerId`, and not by the ID of every program. */
+  readonly namesSharedProxies?: boolean;
 }
 
 interface Link {
@@ -37,9 +39,6 @@ export const wildcardDialerId = '*';
  * program, so a program gains nothing by leaving its own endpoints for them.
  */
 export const sharedProgramDialerId = '*programs';
-
-/** Bytes for a program that has sent nothing for this long are taken for watch events, not for a response. */
-const requestAgeMsMax = 500;
 
 export class ProxiedLinks {
   private readonly programIds: readonly string[];
@@ -94,20 +93,18 @@ export class ProxiedLinks {
     return isOpen(programId) || (this.dialCount(programId) > 0 && isOpen(sharedProgramDialerId));
   }
 
-  /**
-   * The likely author of a write that has just been applied: of the programs that have delayed bytes on their way, the
-   * one that sent last. Bytes in a shared proxy are attributed to the first program.
-   */
-  findAwaitingResponse(programIds: readonly string[]): string | undefined {
-    let latest = { id: undefined as string | undefined, sinceMs: performance.now() - requestAgeMsMax };
-    for (const { from, proxy } of this.links) {
-      const id = from === sharedProgramDialerId ? programIds[0] : programIds.find((one) => one === from);
-      const sinceMs = proxy.awaitsResponseSinceMs;
-      if (id !== undefined && sinceMs > latest.sinceMs) latest = { id, sinceMs };
-    }
-    return latest.id;
+  /** The programs that run during the faults, and the proxies that they share. */
+  get programDialerIds(): string[] {
+    return [...this.programIds, sharedProgramDialerId];
   }
 
+  /** Whether the proxies of a dialer hold or delay bytes that it has sent, or that it is to receive. */
+  hasQueuedBytes(dialerId: string, direction: 'requests' | 'responses'): boolean {
+    const proxyDirection = direction === 'requests' ? 'forward' : 'backward';
+    return this.links.some(({ from, proxy }) => from === dialerId && proxy.hasQueuedBytes(proxyDirection));
+  }
+
+  /** Adds a rule, or applies it again after its effects have changed. */
   addRule(rule: LinkRule): void {
     this.rules.add(rule);
     this.applyRules();
@@ -142,16 +139,21 @@ export class ProxiedLinks {
     for (const { from, to, proxy } of this.links) {
       const dialers = from === sharedProgramDialerId ? this.programIds : [from];
       proxy.setRefusing([...this.rules].some((rule) => dialers.some((dialer) => rule.refusesConnection?.(dialer, to))));
-      const rules = [...this.rules].filter(
-        (rule) => from !== sharedProgramDialerId || rule.sparesSharedProxies !== true,
-      );
-      if (from !== wildcardDialerId)
-        proxy.setTrafficShapes(
-          this.trafficShapeBetween(dialers, [to], rules),
-          this.trafficShapeBetween([to], dialers, rules),
-        );
+      if (from !== wildcardDialerId) proxy.setTrafficShapes(...this.trafficShapesOfLink(from, dialers, to));
       else proxy.setTrafficShapes(this.leastImpairedShape(to, 'arriving'), this.leastImpairedShape(to, 'leaving'));
     }
+  }
+
+  /** The shapes towards the node and back. `dialers` are those that `from` stands for. */
+  private trafficShapesOfLink(from: string, dialers: readonly string[], to: string): [TrafficShape, TrafficShape] {
+    const rules = [...this.rules].filter((rule) => from !== sharedProgramDialerId || rule.sparesSharedProxies !== true);
+    let [forward, backward] = [unimpairedTraffic, unimpairedTraffic];
+    for (const rule of rules) {
+      const ids = rule.namesSharedProxies === true ? [from] : dialers;
+      forward = combineTrafficShapes(forward, findEffect(rule, ids, [to]));
+      backward = combineTrafficShapes(backward, findEffect(rule, [to], ids));
+    }
+    return [forward, backward];
   }
 
   /**
@@ -162,7 +164,7 @@ export class ProxiedLinks {
     const others = new Set(this.links.map(({ to }) => to));
     others.delete(node);
     const flows = [...others].map((other) =>
-      direction === 'arriving' ? this.trafficShapeBetween([other], [node]) : this.trafficShapeBetween([node], [other]),
+      direction === 'arriving' ? this.trafficShapeBetween(other, node) : this.trafficShapeBetween(node, other),
     );
     const [first = unimpairedTraffic, ...more] = flows;
     return more.reduce(
@@ -171,19 +173,16 @@ export class ProxiedLinks {
     );
   }
 
-  /** Combines the rules that affect any of the pairs. Each rule counts once. */
-  private trafficShapeBetween(
-    senders: readonly string[],
-    receivers: readonly string[],
-    rules: Iterable<LinkRule> = this.rules,
-  ): TrafficShape {
-    let flow = unimpairedTraffic;
-    for (const rule of rules) {
-      const [effect = {}] = senders.flatMap((from) => receivers.flatMap((to) => rule.trafficShape?.(from, to) ?? []));
-      flow = combineTrafficShapes(flow, effect);
-    }
-    return flow;
+  private trafficShapeBetween(from: string, to: string): TrafficShape {
+    return [...this.rules]
+      .map((rule) => findEffect(rule, [from], [to]))
+      .reduce<TrafficShape>(combineTrafficShapes, unimpairedTraffic);
   }
+}
+
+/** The effect of a rule on the first of the pairs that it affects, so that it counts once. */
+function findEffect(rule: LinkRule, senders: readonly string[], receivers: readonly string[]): Partial<TrafficShape> {
+  return senders.flatMap((from) => receivers.flatMap((to) => rule.trafficShape?.(from, to) ?? []))[0] ?? {};
 }
 
 const modesBySeverity: readonly TrafficShape['mode'][] = ['pass', 'hold', 'drop'];

@@ -315,6 +315,14 @@ export interface PlannedFault {
   readonly nodeId?: string | undefined;
   /** For `clients`: requests arrive and responses are blocked. By default, `dice` chooses the effect. */
   readonly blocksResponses?: true;
+  /** The service that a fault on services must hit. By default the services take turns. */
+  readonly appId?: string | undefined;
+  /** For `app-kill` in a paced plan: the kill comes just before a write, instead of just after one. */
+  readonly precedesWrite?: true;
+  /** For `app-kill` in a paced plan: the history is compacted while the service is down. */
+  readonly compacts?: true;
+  /** In a paced plan: the fault comes at the start of the run, whether or not the programs make progress. */
+  readonly isOpening?: true;
   /** The seed for choices that are made when the fault starts. */
   readonly dice: number;
 }
@@ -335,6 +343,8 @@ export interface ChaosPlan {
   readonly durationMs: number;
   /** Set if each fault waits for the programs to recover from the one before, so that `atMs` is only nominal. */
   readonly isPaced?: true;
+  /** Set for the paced plan of `--thorough`. */
+  readonly isThorough?: true;
   readonly faults: readonly PlannedFault[];
   /** Set if the faults include `app-pause`. */
   readonly leaseFaults?: readonly PlannedLeaseFault[];
@@ -392,7 +402,7 @@ export function planLeaseFaults({ seed, durationMs, faults }: ChaosPlan): Planne
   });
 }
 
-type UnnumberedFault = Omit<PlannedFault, 'id'>;
+export type UnnumberedFault = Omit<PlannedFault, 'id'>;
 
 /**
  * The faults on services have a schedule of their own and take turns, so that a short run has each kind, and

@@ -92,6 +92,10 @@ export class ProgramLeases {
     return durationsMs.findLast((durationMs) => durationMs >= upperQuartileMs / 2);
   }
 
+  hasLease(key: string): boolean {
+    return this.contenderByKey.has(key) || this.plainHoldingByKey.has(key);
+  }
+
   /** Records a put or delete. `leaseId` is 0 for a delete, and for a put without a lease. */
   onKeyChanged(key: string, leaseId: number, nowNs: number): void {
     const before = this.contenderByKey.get(key) ?? this.plainHoldingByKey.get(key);

@@ -28,16 +28,22 @@ const leaseListTimeoutMs = 2_000;
 /** The pause after a list grows by this much for each lease, so that long lists do not overload the leader. */
 const pauseMsPerLease = 0.05;
 const catchUpTimeoutMs = 5_000;
+/** It lies outside the prefix of the built-in load, so the watch delivers it. */
+const barrierKey = 'chaos/barrier';
+const barrierPollMs = 1;
+const compactionTimeoutMs = 5_000;
 
 export class ProgramObserver {
   readonly leases = new ProgramLeases();
   readonly activity = new ProgramActivity();
-  readonly writeKinds = new WriteKinds();
+  readonly kindsByMoment = { afterWrite: new WriteKinds(), beforeWrite: new WriteKinds() } as const;
   private readonly options: ProgramObserverOptions;
   private readonly recorder = new KeyHistoryRecorder();
   private readonly stopController = new AbortController();
   private listedLeaseIds = new Set<number>();
   private ttlLeaseIds = new Set<number>();
+  /** The revision of the latest barrier that the watch has delivered. */
+  private barrierRevision = 0;
   private client: KvorumClient | undefined;
   private watch: Watch | undefined;
   private loopsPromise: Promise<unknown> = Promise.resolve();
@@ -73,6 +79,23 @@ export class ProgramObserver {
     }
   }
 
+  /** Writes a key, and resolves with true once all earlier changes have been recorded, or with false after `timeoutMs`. */
+  async barrier(timeoutMs: number): Promise<boolean> {
+    const { clock } = this.options;
+    const endNs = clock.nowNs() + timeoutMs * 1e6;
+    const written = await ignoreFailure(this.client?.put(barrierKey, '', { timeoutMs }));
+    if (written === undefined) return false;
+    while (this.barrierRevision < written.revision && clock.nowNs() < endNs) await abortableSleep(barrierPollMs);
+    return this.barrierRevision >= written.revision;
+  }
+
+  /** Compacts all history that has been recorded. Resolves with whether that has succeeded. */
+  async compact(): Promise<boolean> {
+    if (!(await this.barrier(compactionTimeoutMs))) return false;
+    const options = { timeoutMs: compactionTimeoutMs };
+    return (await ignoreFailure(this.client?.compact(this.barrierRevision, options).then(() => true))) === true;
+  }
+
   /** Idempotent. */
   async stop(): Promise<void> {
     this.stopController.abort();
@@ -101,11 +124,17 @@ export class ProgramObserver {
     }
     const keysByRevision = new Map<number, ChangedKey[]>();
     for (const { key, keyText, revision, entry } of events) {
+      if (keyText === barrierKey) {
+        this.barrierRevision = revision;
+        continue;
+      }
       const leaseId = entry?.leaseId ?? 0;
+      // The cluster deletes a key when its lease expires, so such a delete may be no program's write.
+      const mayHaveExpired = entry === undefined && this.leases.hasLease(keyText);
       this.leases.onKeyChanged(keyText, leaseId, atNs);
       if (kind !== 'changes') continue;
       this.recorder.add({ atNs, revision, hasLease: leaseId !== 0 }, key, entry?.value);
-      if (!this.activity.onKeyChanged(keyText, entry, atNs)) continue;
+      if (!this.activity.onKeyChanged(keyText, entry, atNs) || mayHaveExpired) continue;
       const keys = keysByRevision.get(revision) ?? [];
       keys.push({
         key: formatKey(key),
@@ -113,7 +142,8 @@ export class ProgramObserver {
       });
       keysByRevision.set(revision, keys);
     }
-    for (const keys of keysByRevision.values()) this.writeKinds.onWrite(keys, atNs);
+    for (const keys of keysByRevision.values())
+      for (const kinds of Object.values(this.kindsByMoment)) kinds.onWrite(keys, atNs);
   }
 
   /** Finds out which of the listed leases implement the TTL of keys. Only new leases need a request. */
@@ -148,6 +178,16 @@ export class ProgramObserver {
       }
       await abortableSleep(pauseMs, signal);
     }
+  }
+}
+
+/** Resolves with `undefined` if the cluster refuses the call or does not respond. */
+async function ignoreFailure<Result>(call: Promise<Result> | undefined): Promise<Result | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (!KvorumError.is(error)) throw error;
+    return undefined;
   }
 }
 

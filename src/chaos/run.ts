@@ -330,7 +330,7 @@ export class ChaosRun {
       hasServed: (afterNs: number) => this.lastServedCallNs > afterNs,
       changeCount: () => this.programObserver?.activity.changeCount ?? 0,
     };
-    return this.injector.runPaced(faults, pacing, this.programObserver?.writeKinds);
+    return this.injector.runPaced(this.options.plan, pacing, this.programObserver);
   }
 
   /** Counts from the first fault on, because what a service writes at its first start does not show that it worked. */

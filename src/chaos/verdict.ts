@@ -29,6 +29,7 @@ import {
   wereProgramsIdle,
   type ProgramExposure,
 } from './program-check.js';
+import { describeUnreachedFaults } from './unreached-faults.js';
 import { checkWatcherRecords } from './watch-check.js';
 import { formatCount, formatDuration, formatNumber, formatPercent } from './format.js';
 
@@ -124,6 +125,8 @@ function collectWarnings(
   else if (untested.length > 0) warnings.push(formatUntested(untested));
   if (wereProgramsIdle(evidence)) warnings.push(idleAdvice);
   if (evidence.untestedLease !== undefined) warnings.push(describeUntestedLease(evidence.untestedLease));
+  const unreached = describeUnreachedFaults(evidence);
+  if (unreached !== undefined) warnings.push(unreached);
   if (ledShare < 1 / 2 && evidence.operations.length > 0) {
     warnings.push(
       `The cluster had no leader for ${formatPercent(1 - ledShare)} of the run, so clients mostly waited. Try another seed, fewer kinds of faults, or a less busy machine.`,

@@ -96,9 +96,9 @@ export class Proxy {
     return this.connections.size;
   }
 
-  /** When the dialer last sent bytes on a connection whose responses are now delayed, or `-Infinity`. */
-  get awaitsResponseSinceMs(): number {
-    return [...this.connections].reduce((latest, one) => Math.max(latest, one.awaitsResponseSinceMs), -Infinity);
+  /** Whether bytes are held or delayed. `forward` is from the dialer to the node. */
+  hasQueuedBytes(direction: 'forward' | 'backward'): boolean {
+    return [...this.connections].some((connection) => connection.hasQueuedBytes(direction));
   }
 
   setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
@@ -162,8 +162,8 @@ class ProxiedConnection {
     node.once('close', closed);
   }
 
-  get awaitsResponseSinceMs(): number {
-    return this.backwardPipe.hasBufferedBytes ? this.forwardPipe.lastDataAtMs : -Infinity;
+  hasQueuedBytes(direction: 'forward' | 'backward'): boolean {
+    return (direction === 'forward' ? this.forwardPipe : this.backwardPipe).hasBufferedBytes;
   }
 
   setTrafficShapes(forward: TrafficShape, backward: TrafficShape): void {
@@ -197,7 +197,6 @@ interface Chunk {
  * ones.
  */
 class Pipe {
-  lastDataAtMs = -Infinity;
   private readonly source: Socket;
   private readonly sink: Socket;
   private readonly path: OneWayPath;
@@ -267,7 +266,6 @@ class Pipe {
 
   private onData(bytes: Buffer): void {
     if (this.sink.destroyed) return;
-    this.lastDataAtMs = performance.now();
     if (this.trafficShape.mode !== 'drop') this.bufferedBytes += bytes.length;
     const { burstBytes } = this.path;
     for (let start = 0; start < bytes.length; start += burstBytes) this.push(bytes.subarray(start, start + burstBytes));

@@ -8,6 +8,7 @@ import { ProxiedLinks, type LinkRule } from '../../src/chaos/links.js';
 import { appFaults, makePlan, type FaultName } from '../../src/chaos/plan.js';
 import { ProgramLeases } from '../../src/chaos/program-leases.js';
 import { makeProgramPlan } from '../../src/chaos/program-plan.js';
+import { makeThoroughPlan } from '../../src/chaos/thorough-plan.js';
 
 beforeEach(() => {
   vi.useFakeTimers();
@@ -132,13 +133,17 @@ interface RunOptions {
   readonly appIds?: string[];
   readonly faults?: readonly FaultName[];
   readonly isPaced?: true;
+  readonly isThorough?: true;
   readonly stopAtMs?: number;
 }
 
 async function run(holders: readonly Holder[], options: RunOptions = {}) {
   const { seed = 1, seconds = 60, appIds = ['app1'], faults = ['isolate', 'pause', ...appFaults] } = options;
   const model = new Model(holders, appIds);
-  const plan = (options.isPaced ? makeProgramPlan : makePlan)({ seed, nodes: 3, durationMs: seconds * 1_000, faults });
+  const planOptions = { seed, nodes: 3, durationMs: seconds * 1_000, faults };
+  const plan = options.isThorough
+    ? makeThoroughPlan(planOptions, { appIds, compacts: false })
+    : (options.isPaced ? makeProgramPlan : makePlan)(planOptions);
   const links = new ProxiedLinks([], [], 1);
   links.addRule = (rule) => void model.rules.add(rule);
   links.removeRule = (rule) => void model.rules.delete(rule);
@@ -160,7 +165,7 @@ async function run(holders: readonly Holder[], options: RunOptions = {}) {
   });
   const state = { hasEnded: false };
   const pacing = { durationMs: plan.durationMs, hasServed: () => true, changeCount: () => Date.now() };
-  void (options.isPaced ? injector.runPaced(plan.faults, pacing) : injector.run(plan.faults)).then(
+  void (options.isPaced ? injector.runPaced(plan, pacing) : injector.run(plan.faults)).then(
     () => (state.hasEnded = true),
   );
   while (!state.hasEnded) {
@@ -316,8 +321,24 @@ describe('a paced plan', () => {
     const done = records.filter((record) => record.done === 'done');
     expect(done.filter(({ kind }) => kind === 'app-kill').length).toBeGreaterThanOrEqual(6);
     expect(done.filter(({ fromNs }, index) => fromNs < (done[index - 1]?.toNs ?? 0))).toEqual([]);
-    expect(done[0]?.words).toContain('responses are blocked');
+    expect(done.slice(0, 2).map(({ kind }) => kind)).toEqual(['isolate', 'isolate']);
+    expect(done.find(({ kind }) => kind === 'clients')?.words).toContain('responses are blocked');
     expect(done.at(-1)?.toNs).toBeLessThanOrEqual(60e9);
+  });
+
+  test('a thorough plan postpones the kills that a lease fault would displace, and hits the planned services', async () => {
+    const options = { ...paced, isThorough: true, seconds: 270, appIds: ['app1', 'app2'] } as const;
+    const { plan, records, outlasting } = await run([lockHolder], { ...options, appIds: [...options.appIds] });
+    expect(outlasting.length).toBeGreaterThan(1);
+    expect(records.filter(({ done }) => done === 'skipped')).toEqual([]);
+    const firstRound = plan.faults.filter(({ appId }) => appId !== undefined).slice(0, 8);
+    const hit = firstRound.map((fault) =>
+      records
+        .find(({ id }) => id === fault.id)
+        ?.words.split(' ')
+        .at(-1),
+    );
+    expect(hit).toEqual(firstRound.map(({ appId }) => appId));
   });
 
   test.each([

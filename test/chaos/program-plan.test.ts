@@ -3,8 +3,12 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { RunClock } from '../../src/chaos/clock.js';
 import { FaultPacer, type PacerOptions } from '../../src/chaos/faults/pacer.js';
-import { appFaults, defaultFaults, type FaultName } from '../../src/chaos/plan.js';
+import { appFaults, defaultFaults, type ChaosPlan, type FaultName, type PlannedFault } from '../../src/chaos/plan.js';
 import { makeProgramPlan } from '../../src/chaos/program-plan.js';
+import { appId, type ProgramRecord } from '../../src/chaos/programs.js';
+import { chooseThoroughSeconds, makeThoroughPlan } from '../../src/chaos/thorough-plan.js';
+import { describeUnreachedFaults } from '../../src/chaos/unreached-faults.js';
+import { evidence, fault } from './evidence.js';
 
 afterEach(() => {
   vi.useRealTimers();
@@ -13,11 +17,14 @@ afterEach(() => {
 const plan = (seed: number, faults: readonly FaultName[]) =>
   makeProgramPlan({ seed, nodes: 3, durationMs: 60_000, faults });
 
-test('every seed begins with lost responses, a leader failure and a partition, between kills of a service', () => {
+test('every seed begins with partitions of a follower and the leader, and then has other faults between kills', () => {
   for (let seed = 0; seed < 50; seed++) {
     const { faults, leaseFaults } = plan(seed, [...defaultFaults, ...appFaults]);
     const kinds = faults.map(({ kind }) => kind);
-    expect(kinds.join()).toMatch(/^clients,app-kill,kill,app-kill,(isolate|split),app-kill,app-restart,/);
+    expect(kinds.join()).toMatch(
+      /^isolate,isolate,clients,app-kill,kill,app-kill,(isolate|split),app-kill,app-restart,/,
+    );
+    expect(faults.slice(0, 2).map(({ scope }) => scope)).toEqual(['follower', 'leader']);
     expect(kinds.filter((kind) => kind === 'app-kill').length).toBeGreaterThan(12);
     expect(leaseFaults?.[0]?.atMs).toBeLessThanOrEqual(6_000);
   }
@@ -28,6 +35,75 @@ test('the plan depends only on its seed, and has only the available faults', () 
   expect(plan(1, defaultFaults).faults).not.toEqual(plan(2, defaultFaults).faults);
   expect(plan(1, defaultFaults).faults.filter(({ kind }) => !defaultFaults.includes(kind))).toEqual([]);
   expect(plan(1, []).faults).toEqual([]);
+});
+
+test('after the opening, a seed gives the faults that it gave in 0.7.0', () => {
+  const { faults } = plan(7, [...defaultFaults, ...appFaults]);
+  expect(faults.slice(2, 8).map(({ kind, durationMs, dice }) => [kind, durationMs, dice])).toEqual([
+    ['clients', 3395, 4089369890],
+    ['app-kill', 253, 458993998],
+    ['kill', 443, 51851013],
+    ['app-kill', 201, 2069824935],
+    ['split', 2652, 3240512688],
+    ['app-kill', 116, 3707213540],
+  ]);
+});
+
+const thorough = (serviceCount: number, compacts = true) =>
+  makeThoroughPlan(
+    {
+      seed: 1,
+      nodes: 3,
+      durationMs: 1_000 * chooseThoroughSeconds(serviceCount),
+      faults: [...defaultFaults, ...appFaults],
+    },
+    { appIds: Array.from({ length: serviceCount }, (_, index) => appId(index)), compacts },
+  );
+
+/** The warning of a run that has injected the first `count` faults of the plan. */
+function warningAfter(count: number, planned: ChaosPlan, lengthMsMax = Infinity): string | undefined {
+  const faults = planned.faults
+    .slice(0, count)
+    .map(({ id, kind, durationMs }) => fault({ id, kind, fromNs: 0, toNs: Math.min(durationMs, lengthMsMax) * 1e6 }));
+  const programs = [{ role: 'app' } as ProgramRecord];
+  return describeUnreachedFaults(evidence({ plan: planned, faults, programs }));
+}
+
+test('a run warns of the kinds of fault that it did not reach', () => {
+  const planned = plan(1, [...defaultFaults, ...appFaults]);
+  expect(warningAfter(0, planned)).toMatch(/faults: a partition of a follower, a partition of the leader, blocked/);
+  expect(warningAfter(4, planned)).toBe(
+    'The run did not reach these faults: a kill of the leader, a restart of a service, a pause of a service, paused nodes or disturbed links. Use --thorough, or raise --seconds.',
+  );
+  expect(warningAfter(14, planned)).toBeUndefined();
+});
+
+test('a thorough plan has every kind of fault for each service, and the warning names those that did not fit', () => {
+  const warning = warningAfter(0, thorough(2));
+  for (const id of ['app1', 'app2']) {
+    const kinds = [
+      `a kill of ${id},`,
+      `${id} before a write`,
+      `while ${id} is down`,
+      `restart of ${id}`,
+      `pause of ${id}`,
+    ];
+    for (const kind of kinds) expect(warning).toContain(kind);
+  }
+  expect(warningAfter(6, thorough(2))).toMatch(
+    /faults: a kill of app2 before a write, a compaction while app1 is down/,
+  );
+  expect(warningAfter(Infinity, thorough(2))).toBeUndefined();
+  expect(warningAfter(Infinity, thorough(2), 9_000)).toContain('faults: an outage longer than the default timeout.');
+  expect(warningAfter(0, thorough(2, false))).not.toContain('compaction');
+  expect([0, 1, 32].map(chooseThoroughSeconds)).toEqual([90, 180, 600]);
+});
+
+test("the default plan has none of the thorough plan's harsher faults", () => {
+  const isHarsh = ({ compacts, precedesWrite, durationMs }: PlannedFault) =>
+    compacts ?? precedesWrite ?? durationMs > 6_000;
+  for (let seed = 0; seed < 50; seed++)
+    expect(plan(seed, [...defaultFaults, ...appFaults]).faults.some(isHarsh)).toBe(false);
 });
 
 const isPast = (ms: number) => () => Date.now() >= ms;

@@ -119,6 +119,25 @@ describeWithProgram('chromium', 'the chaos report in a browser', (browserPath) =
     expect(view.problems).toEqual([]);
   });
 
+  test('opens on the keys that the failed check printed', async () => {
+    const keys = ['orders/1', 'orders/12', 'stock', 'restock'];
+    const changes = keys.map((key) => ({ atNs: loadFromNs, revision: 100, key, value: '1', hasLease: false }));
+    const check = {
+      id: 'check',
+      role: 'check',
+      commandLine: 'verify',
+      processes: [{ fromNs: 0, toNs: 1, outcome: 'failed', description: 'exited with code 1' }],
+      lines: [{ atNs: 0, text: '"orders/12" has no stock.' }],
+      omittedLineCount: 0,
+      connectionCount: 1,
+    } as const;
+    const html = report({ keyHistory: { changes, omittedCount: 0, gaps: [] }, programs: [check] });
+    const view = await browser.open(page(html), 360, 900, 'light');
+    const shown = `[...document.querySelectorAll('#key-history tbody tr:not([class], [hidden])')].map((row) => row.cells[2].textContent)`;
+    expect(await view.evaluate(shown)).toEqual(['orders/12', 'stock']);
+    expect(await view.evaluate(`document.getElementById('printed-keys').click(); ${shown}`)).toEqual(keys);
+  });
+
   test("shows the user's keys first, and the kit's on request", async () => {
     const keys = [`mails/q/3/${'0'.repeat(20)}`, 'mails/t/1', 'mails/total', 'other/t/1'];
     const changes = keys.map((key) => ({ atNs: loadFromNs, revision: 100, key, value: '1', hasLease: false }));

@@ -4,6 +4,7 @@
 import type { Prng } from '../../base/prng.js';
 import type { RunClock } from '../clock.js';
 import type { ProxiedLinks } from '../links.js';
+import type { PlannedFault } from '../plan.js';
 import type { AppControl } from '../programs.js';
 import type { KillAimer, KillTarget } from './aimed-kills.js';
 
@@ -53,14 +54,15 @@ export class AppFaults {
     prng: Prng,
     wait: () => Promise<void>,
     aimer?: KillAimer,
+    { appId }: Pick<PlannedFault, 'appId'> = {},
   ): Promise<{ readonly appId: string; readonly words: string } | undefined> {
     const signal = signalByFault[kind];
     if (this.appIdsAwaitingFault.length === 0) this.appIdsAwaitingFault = prng.shuffle(this.apps.appIds);
-    const dueId = this.appIdsAwaitingFault.find(
+    const dueId = (appId === undefined ? this.appIdsAwaitingFault : [appId]).find(
       (one) => !this.faultedAppIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
     );
     if (dueId === undefined) return undefined;
-    const target = await aimer?.aim([dueId, ...this.apps.appIds.filter((other) => other !== dueId)]);
+    const target = await aimer?.aim(appId === undefined ? this.apps.appIds : [appId]);
     const id = target?.appId ?? dueId;
     this.appIdsAwaitingFault = this.appIdsAwaitingFault.filter((other) => other !== id);
     this.faultedAppIds.add(id);
@@ -72,7 +74,7 @@ export class AppFaults {
       await this.restart(id, signal, wait, target);
     }
     this.faultedAppIds.delete(id);
-    const moment = target === undefined ? '' : ` after the write of ${target.key}`;
+    const moment = target === undefined ? '' : ` ${target.description}`;
     return { appId: id, words: `${signal} to ${id}${moment}` };
   }
 

@@ -16,7 +16,8 @@ import { endStorageFaults, injectStorageFault } from './storage-faults.js';
 import type { AppControl } from '../programs.js';
 import type { ProgramLeases } from '../program-leases.js';
 import type { WriteKinds } from '../write-kinds.js';
-import { KillAimer } from './aimed-kills.js';
+import { KillAimer, type KillMoment } from './aimed-kills.js';
+import { PacedFaults } from './paced-faults.js';
 import { FaultPacer, type Pacing } from './pacer.js';
 import { AppFaults } from './app-faults.js';
 import { LeaseFaults, type UntestedLease } from './lease-faults.js';
@@ -105,11 +106,14 @@ const joinTimeoutMs = 60_000;
 const postponedGapMs = 2_200;
 const postponedPollMs = 100;
 
-/**
- * A default run has time for only about four planned kills, so each is repeated while a kind of write has had none.
- * The limits leave time for the other faults.
- */
-const extraKillsMax = { inRow: 2, inRun: 6 } as const;
+/** What the faults of a paced plan need from the observer of the programs' keys. */
+export interface ObservedWrites {
+  readonly kindsByMoment: Readonly<Record<KillMoment, WriteKinds>>;
+  /** See `WriteGateOptions`. */
+  barrier(timeoutMs: number): Promise<boolean>;
+  /** Compacts all history that has been recorded. Resolves with whether that has succeeded. */
+  compact(): Promise<boolean>;
+}
 
 export class FaultInjector {
   private readonly options: InjectorOptions;
@@ -127,7 +131,8 @@ export class FaultInjector {
   private readonly dueKinds = new Set<FaultName>();
   private postponedFaultsEnded: Promise<void> = Promise.resolve();
   /** Set only for a paced plan. */
-  private killAimer: KillAimer | undefined;
+  private writes: ObservedWrites | undefined;
+  private readonly killAimers = new Map<KillMoment, KillAimer>();
   /** Faults that the plan does not list are numbered after those that it does. */
   private lastFaultId: number;
 
@@ -193,9 +198,13 @@ export class FaultInjector {
   }
 
   /** Like `run`, but with one fault at a time, each after the programs have recovered, until the time is up. */
-  async runPaced(faults: readonly PlannedFault[], pacing: Pacing, kinds?: WriteKinds): Promise<void> {
-    const { clock, nodeIds, isHealthy, links } = this.options;
-    this.killAimer = kinds && new KillAimer({ kinds, links, clock, signal: this.stopController.signal });
+  async runPaced(
+    { faults, isThorough }: Pick<ChaosPlan, 'faults' | 'isThorough'>,
+    pacing: Pacing,
+    writes?: ObservedWrites,
+  ): Promise<void> {
+    const { clock, nodeIds, isHealthy } = this.options;
+    this.writes = writes;
     const pacer = new FaultPacer({
       ...pacing,
       clock,
@@ -203,32 +212,58 @@ export class FaultInjector {
       areNodesHealthy: (afterNs) => nodeIds.every((node) => isHealthy(node, afterNs)),
       isAppStarting: () => this.isAppStarting,
     });
-    const leaseFaultsEnded = this.leaseFaults?.run(clock.nowNs());
-    const isLeaseFaultActive = (): boolean => this.leaseFaults?.isActive === true;
-    /** Resolves with whether the fault has run. */
-    const runFault = async (fault: PlannedFault, workMs: number): Promise<boolean> => {
-      do {
-        while (isLeaseFaultActive()) await abortableSleep(postponedPollMs);
-        await pacer.waitForProgress(workMs, !appFaults.includes(fault.kind));
-      } while (isLeaseFaultActive());
-      if (pacer.remainingMs === 0) return false;
-      const isDisplaced = this.leaseFaults?.displaces(fault.kind) === true;
-      if (isDisplaced) this.recordDisplaced(fault);
-      else this.begin({ ...fault, durationMs: Math.min(fault.durationMs, pacer.remainingMs) });
-      await this.running.at(-1);
-      return !isDisplaced;
-    };
-    let previousEndMs = 0;
-    let extraKillCount = 0;
-    for (const fault of faults) {
-      let hasKilled = (await runFault(fault, fault.atMs - previousEndMs)) && fault.kind === 'app-kill';
-      const countMax = Math.min(extraKillCount + extraKillsMax.inRow, extraKillsMax.inRun);
-      for (; hasKilled && extraKillCount < countMax && this.killAimer?.hasUntestedKind === true; extraKillCount++)
-        hasKilled = await runFault({ ...fault, id: ++this.lastFaultId }, 0);
-      if (pacer.remainingMs === 0) break;
-      previousEndMs = fault.atMs + fault.durationMs;
-    }
+    const paced = new PacedFaults({
+      pacer,
+      leaseFaults: this.leaseFaults,
+      isThorough: isThorough === true,
+      inject: async (fault) => {
+        this.begin(fault);
+        await this.running.at(-1);
+      },
+      recordDisplaced: (fault) => this.recordDisplaced(fault),
+      // The repetition may hit any service, because the write that is due may be another one's.
+      repeatKill: (fault) =>
+        this.aimerFor(fault)?.hasUntestedKind === true
+          ? { ...fault, id: ++this.lastFaultId, appId: undefined }
+          : undefined,
+    });
+    let isOpening = faults.some((fault) => fault.isOpening);
+    const leaseFaultsEnded = this.leaseFaults?.run(clock.nowNs(), () => isOpening);
+    await paced.runOpening(faults);
+    isOpening = false;
+    await paced.run(faults);
     await leaseFaultsEnded;
+  }
+
+  /** Returns `undefined` for a fault that is not aimed at a write. */
+  private aimerFor({ kind, compacts, precedesWrite }: PlannedFault): KillAimer | undefined {
+    const { writes } = this;
+    if (writes === undefined || kind !== 'app-kill' || compacts === true) return undefined;
+    const moment = precedesWrite === true ? 'beforeWrite' : 'afterWrite';
+    const { links, clock } = this.options;
+    const { signal } = this.stopController;
+    const barrier = (timeoutMs: number): Promise<boolean> => writes.barrier(timeoutMs);
+    const aimer =
+      this.killAimers.get(moment) ??
+      new KillAimer({ moment, kinds: writes.kindsByMoment[moment], links, clock, signal, barrier });
+    this.killAimers.set(moment, aimer);
+    return aimer;
+  }
+
+  /** Counts as skipped if the compaction has failed. */
+  private async killAndCompact(
+    fault: PlannedFault,
+    prng: Prng,
+    wait: () => Promise<void>,
+  ): Promise<FaultEffect | undefined> {
+    const compaction = { isDone: false };
+    const waitAndCompact = async (): Promise<void> => {
+      await wait();
+      compaction.isDone = (await this.writes?.compact()) === true;
+    };
+    const effect = await this.appFaults?.inject('app-kill', prng, waitAndCompact, undefined, fault);
+    if (effect === undefined || !compaction.isDone) return undefined;
+    return { ...effect, words: `${effect.words}, and a compaction while it was down` };
   }
 
   private begin(fault: PlannedFault): void {
@@ -378,10 +413,10 @@ export class FaultInjector {
       case 'certificates':
         return toFaultEffect(await this.options.control?.renewCertificates(prng.chance(0.5), durationMs, signal));
       case 'app-kill':
-        return this.appFaults?.inject(kind, prng, wait, this.killAimer);
       case 'app-restart':
       case 'app-pause':
-        return this.appFaults?.inject(kind, prng, wait);
+        if (fault.compacts === true) return this.killAndCompact(fault, prng, wait);
+        return this.appFaults?.inject(kind, prng, wait, this.aimerFor(fault), fault);
       case 'reset':
         return this.resetConnections(nodes);
       case 'one-way':

@@ -128,9 +128,10 @@ export class LeaseFaults {
     return this.isWorthStarting(dueNs) && dueNs - this.nowNs() < killFreeMs * 1e6;
   }
 
-  /** Resolves at the end of the run's duration, or when the faults end early. */
-  async run(startNs: number): Promise<void> {
+  /** Resolves at the end of the run's duration, or when the faults end early. No fault begins while `isPostponed`. */
+  async run(startNs: number, isPostponed: () => boolean = () => false): Promise<void> {
     this.startNs = startNs;
+    await this.observeUntil(Infinity, () => !isPostponed());
     const planned = this.options.planned ?? [];
     for (const [index, fault] of planned.entries()) {
       this.nextFault = fault;

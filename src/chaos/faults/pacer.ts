@@ -45,6 +45,13 @@ export class FaultPacer {
     return signal.aborted ? 0 : Math.max(0, (this.endNs - clock.nowNs()) / 1e6);
   }
 
+  /** Waits at most `timeoutMs` for the cluster to serve and for a change. */
+  async waitBriefly(timeoutMs: number): Promise<void> {
+    const { clock, hasServed, changeCount } = this.options;
+    const [fromNs, countBefore] = [clock.nowNs(), changeCount()];
+    await this.waitUntil(() => hasServed(fromNs) && changeCount() > countBefore, timeoutMs);
+  }
+
   /** Call it when a fault has ended. Resolves when the programs have recovered and then worked for `workMs`. */
   async waitForProgress(workMs: number, needsAllNodes: boolean): Promise<void> {
     const { clock, signal, hasServed, areNodesHealthy, isAppStarting, changeCount } = this.options;

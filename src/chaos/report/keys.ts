@@ -7,6 +7,7 @@ import { keptChangesPerEnd, type KeyChange, type KeyHistory } from '../key-histo
 import type { ChaosEvidence } from '../run.js';
 import { escapeHtml } from './html.js';
 import { findKitKeys } from './kit-keys.js';
+import { findPrintedKeys } from './printed-keys.js';
 
 interface Row {
   readonly atNs: number;
@@ -42,6 +43,7 @@ export function renderKeyHistory(evidence: ChaosEvidence): string {
       : ` The verdict counts ${formatNumber(programChangeCount)} of them: those during the faults, without locks and the kit's registrations.`;
   return `${heading}<p>Your programs made ${total} in the whole run.${difference} Each change is shown at the time when it was first seen.${omission}</p>${gaps}
 <div class="tools"><label>Filter by key <input id="key-filter" type="search" autocomplete="off" spellcheck="false"></label>
+<label hidden><input id="printed-keys" type="checkbox"> Only the keys that the failed program printed</label>
 <label hidden><input id="kit-keys" type="checkbox"> Also show the kit's tasks and events</label>
 <span id="key-count" aria-live="polite"></span></div>
 <div class="scroll log" tabindex="0"><table id="key-history" class="history"><thead><tr><th>Time<th>Revision<th>Key<th>Value</thead>
@@ -51,9 +53,12 @@ export function renderKeyHistory(evidence: ChaosEvidence): string {
 /** Keeps as many changes from each end as the size limit allows, and marks where the others were. */
 function renderChanges(history: KeyHistory, evidence: ChaosEvidence): { rows: Row[]; omittedCount: number } {
   const kitKeys = findKitKeys(history.changes);
+  const printedKeys = findPrintedKeys(history.changes, evidence.programs ?? []);
+  const flagsOf = (key: string): string =>
+    `${kitKeys.has(key) ? ' data-kit' : ''}${printedKeys.has(key) ? ' data-printed' : ''}`;
   const all = withEarliestTimes(history.changes, evidence)
     .sort((a, b) => a.revision - b.revision || Number(kitKeys.has(a.key)) - Number(kitKeys.has(b.key)))
-    .map((change) => renderChange(change, kitKeys.has(change.key)));
+    .map((change) => renderChange(change, flagsOf(change.key)));
   const middle = history.omittedCount > 0 ? keptChangesPerEnd : Math.floor(all.length / 2);
   const head = takeWithinLimit(all.slice(0, middle));
   const tail = takeWithinLimit(all.slice(middle).reverse()).reverse();
@@ -86,10 +91,10 @@ function withEarliestTimes(changes: readonly KeyChange[], { operations }: ChaosE
   });
 }
 
-function renderChange({ atNs, revision, key, value, hasLease }: KeyChange, isKitKey: boolean): Row {
+function renderChange({ atNs, revision, key, value, hasLease }: KeyChange, attributes: string): Row {
   const shown =
     value === undefined ? '<i>deleted</i>' : `${escapeHtml(value)}${hasLease ? ' <i>with a lease</i>' : ''}`;
-  return { atNs, attributes: isKitKey ? ' data-kit' : '', cells: `<td>${revision}<td>${escapeHtml(key)}<td>${shown}` };
+  return { atNs, attributes, cells: `<td>${revision}<td>${escapeHtml(key)}<td>${shown}` };
 }
 
 function renderEvent(atNs: number, type: 'fault' | 'event' | 'failure', text: string): Row {

@@ -6,13 +6,14 @@ import { escapeControls } from '../../base/escapes.js';
 import { formatCount } from '../../chaos/format.js';
 import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
 import type { ObservedNode } from '../../chaos/observer.js';
-import { makePlan } from '../../chaos/plan.js';
+import { makePlan, type ChaosPlan } from '../../chaos/plan.js';
 import { makeProgramPlan } from '../../chaos/program-plan.js';
-import { checkProgramId, programIdsWithOwnLinks, type ProgramSettings } from '../../chaos/programs.js';
+import { appId, checkProgramId, programIdsWithOwnLinks, type ProgramSettings } from '../../chaos/programs.js';
 import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
 import { MirrorRunner } from '../../chaos/runner/mirroring.js';
 import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
 import { UserPrograms } from '../../chaos/runner/programs.js';
+import { makeThoroughPlan } from '../../chaos/thorough-plan.js';
 import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
 import { connect } from '../../client/index.js';
 import { findFreePorts, findPortInUse } from '../../local/local-cluster.js';
@@ -45,10 +46,9 @@ const certificateTools: CertificateTools = {
 
 /** Aborting `signal` ends the run early. What has happened until then is still checked and reported. */
 export async function runChaosSession(settings: ChaosSettings, signal?: AbortSignal): Promise<ChaosResult> {
-  const { endpoints, seed, seconds, faults, scenario } = settings;
+  const { endpoints, scenario } = settings;
   const nodes = endpoints === undefined ? await allocateLocalNodes(settings) : await fetchMembers(settings, signal);
-  const planFaults = settings.isPaced === true ? makeProgramPlan : makePlan;
-  const plan = scenario?.plan ?? planFaults({ seed, nodes: nodes.length, durationMs: seconds * 1_000, faults });
+  const plan = scenario?.plan ?? choosePlan(settings, nodes.length);
   const output = new ChaosOutput(settings.out, plan, () => session.onOutputFailure());
   const session = new ChaosSession(settings, output, nodes);
   const evidence = await session.run(signal);
@@ -58,6 +58,15 @@ export async function runChaosSession(settings: ChaosSettings, signal?: AbortSig
   const verdictFile = await output.finish(evidence, verdict, added?.html);
   const summaryLines = output.summaryLines(evidence, verdict, settings.verbose ?? scenario !== undefined);
   return { evidence, verdict, verdictFile, summaryLines };
+}
+
+function choosePlan({ seed, seconds, faults, isPaced, thorough, programs }: ChaosSettings, nodes: number): ChaosPlan {
+  const options = { seed, nodes, durationMs: seconds * 1_000, faults };
+  if (thorough === undefined) return isPaced === true ? makeProgramPlan(options) : makePlan(options);
+  return makeThoroughPlan(options, {
+    ...thorough,
+    appIds: programs?.appCommands.map((_, index) => appId(index)) ?? [],
+  });
 }
 
 async function allocateLocalNodes({ nodes: count, port: first }: ChaosSettings): Promise<ObservedNode[]> {

@@ -27,6 +27,8 @@ export interface ChaosSettings {
   readonly faults: readonly FaultName[];
   /** Use the default plan for programs, which has only some of `faults`. It stands for the absence of `--faults`. */
   readonly isPaced?: boolean | undefined;
+  /** Set for `--thorough`, which replaces the default plan for programs. */
+  readonly thorough?: { readonly compacts: boolean } | undefined;
   readonly verbose?: boolean | undefined;
   /** Ignored with `endpoints`. */
   readonly nodes: number;
@@ -89,6 +91,8 @@ export function formatRepeatCommand(settings: ChaosSettings): string {
     ...(roundTripMs === 0 ? [] : ['--round-trip', `${roundTripMs}ms`]),
     ...['--seconds', String(seconds), '--clients', String(clients), '--keys', String(keys)],
     ...(isDefaultPlan ? [] : ['--faults', faults.join() || 'none']),
+    ...(settings.thorough === undefined ? [] : ['--thorough']),
+    ...(settings.thorough?.compacts === false ? ['--no-compaction'] : []),
     ...(tls ? ['--tls'] : []),
     ...(mirror === true ? ['--mirror'] : []),
     ...appCommands.flatMap((app) => ['--app', app]),

@@ -17,6 +17,7 @@ import {
 } from '../../chaos/plan.js';
 import { outlastedTtlMsMax } from '../../chaos/faults/lease-faults.js';
 import { formatDuration } from '../../chaos/format.js';
+import { chooseThoroughSeconds, thoroughSecondsMax } from '../../chaos/thorough-plan.js';
 import type { Verdict } from '../../chaos/verdict.js';
 import { checkProgramsExist } from './chaos-programs.js';
 import { runChaosSession } from './chaos-session.js';
@@ -56,6 +57,8 @@ interface ChaosFlags extends CredentialFlags {
   readonly app?: string[];
   readonly check?: string;
   readonly commandTimeout: number;
+  readonly thorough?: boolean;
+  readonly compaction: boolean;
 }
 
 const defaultSeconds = 60;
@@ -146,6 +149,11 @@ function addProgramOptions(chaos: Command): Command {
       parseApp,
     )
     .option('--check <command>', 'shell command that checks the result after everything has healed', parseCheck)
+    .option(
+      '--thorough',
+      `give each service every kind of fault, including a long outage, kills before writes and a compaction; it chooses its length, at most ${thoroughSecondsMax / 60} minutes`,
+    )
+    .option('--no-compaction', 'with --thorough: keep the history, for programs that read it')
     .addOption(durationOption('--command-timeout <time>', timeoutHelp).default(defaultCommandTimeoutMs, '30s'));
 }
 
@@ -251,11 +259,14 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     : undefined;
   if (programs !== undefined) checkProgramsExist(programs);
   const isPaced = flags.faults === undefined && command.length + appCommands.length > 0;
+  const thorough = readThoroughFlags(flags, isPaced);
+  const chosenSeconds = thorough === undefined ? defaultSeconds : chooseThoroughSeconds(appCommands.length);
   return {
     seed: flags.seed ?? randomInt(2 ** 32 - 1),
-    seconds: flags.minutes === undefined ? (flags.seconds ?? defaultSeconds) : flags.minutes * 60,
+    seconds: flags.minutes === undefined ? (flags.seconds ?? chosenSeconds) : flags.minutes * 60,
     faults: dropUnsupportedFaults(chooseFaults(flags, programs)),
     isPaced,
+    thorough,
     verbose: flags.verbose,
     nodes: flags.nodes ?? 3,
     port: flags.port,
@@ -269,6 +280,17 @@ function toSettings(command: readonly string[], flags: ChaosFlags): ChaosSetting
     out: flags.out,
     programs,
   };
+}
+
+function readThoroughFlags({ thorough, compaction, faults }: ChaosFlags, isPaced: boolean): ChaosSettings['thorough'] {
+  if (thorough !== true) {
+    if (!compaction)
+      throw new UsageError('--no-compaction needs --thorough; no other plan compacts beside your programs');
+    return undefined;
+  }
+  if (faults !== undefined) throw new UsageError('give --thorough or --faults, not both');
+  if (!isPaced) throw new UsageError('--thorough tests your programs, so it needs --app or a command after --');
+  return { compacts: compaction };
 }
 
 function readCredentials(endpoints: readonly string[], flags: CredentialFlags): ChaosSettings['credentials'] {
