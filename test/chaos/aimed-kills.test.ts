@@ -100,10 +100,10 @@ test("the command's writes are not taken for a service's", async () => {
 
 test('a kill that is meant for one service waits for its own write', async () => {
   const { kill } = await createRun((step) => (step % 4 === 0 ? ['seats/7'] : []), { otherKey: 'orders/1' });
-  expect([await kill('app1'), await kill('app2')]).toEqual([
-    'SIGKILL to app1 after the write of orders/1',
-    'SIGKILL to app2 after the write of seats/7',
-  ]);
+  for (let round = 0; round < 3; round++) {
+    expect(await kill('app1')).toBe('SIGKILL to app1 after the write of orders/1');
+    expect(await kill('app2')).toBe('SIGKILL to app2 after the write of seats/7');
+  }
 });
 
 test('if the cluster is too slow for an aim, no request waits for long and the kill names no write', async () => {

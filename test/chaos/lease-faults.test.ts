@@ -304,6 +304,18 @@ test('services without a lease get exactly the planned faults', async () => {
   expect(untested).toBeUndefined();
 });
 
+test.each([1, 2, 3, 4])('the holder is found among two services that take a lock in turns: seed %i', async (seed) => {
+  const holders = ['app1', 'app2'].map((id) => ({ ...lockHolder, id, holdMs: 600 }));
+  const { records, outlasting } = await run(holders, {
+    seed,
+    seconds: 40,
+    appIds: ['app1', 'app2'],
+    faults: ['app-pause'],
+  });
+  expect(outlasting).toHaveLength(1);
+  expect(records.filter(({ words }) => words.includes('to find the holder')).length).toBeLessThan(4);
+});
+
 describe('a paced plan', () => {
   const paced = { isPaced: true, faults: ['clients', 'kill', 'isolate', ...appFaults] } as const;
 

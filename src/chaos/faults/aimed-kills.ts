@@ -56,10 +56,14 @@ export class KillAimer {
   }
 
   /** Resolves with one of the services, whose traffic is then held, or with `undefined` for a kill without an aim. */
-  async aim(appIds: readonly string[]): Promise<KillTarget | undefined> {
+  async aim(appIds: readonly string[], mayBeRandom: boolean): Promise<KillTarget | undefined> {
     const { kinds, clock, moment } = this.options;
     const due = kinds.next(clock.nowNs());
-    if (due === undefined || (kinds.hasHadKill(due) && ++this.repeatCount % randomKillInterval === 0)) return undefined;
+    if (due === undefined) return undefined;
+    if (mayBeRandom && kinds.hasHadKill(due)) {
+      this.repeatCount += 1;
+      if (this.repeatCount % randomKillInterval === 0) return undefined;
+    }
     const gate = new WriteGate(this.options);
     try {
       const [kind, write] = (await this.waitForWrite(gate, appIds, kinds.rank(due))) ?? [];

@@ -62,7 +62,7 @@ export class AppFaults {
       (one) => !this.faultedAppIds.has(one) && (signal === 'SIGSTOP' || this.hasStarted(one)),
     );
     if (dueId === undefined) return undefined;
-    const target = await aimer?.aim(appId === undefined ? this.apps.appIds : [appId]);
+    const target = await aimer?.aim(appId === undefined ? this.apps.appIds : [appId], appId === undefined);
     const id = target?.appId ?? dueId;
     this.appIdsAwaitingFault = this.appIdsAwaitingFault.filter((other) => other !== id);
     this.faultedAppIds.add(id);

@@ -275,7 +275,9 @@ export class LeaseFaults {
         await abortableSleep(Math.min(pollMs, (pauseAtNs - this.nowNs()) / 1e6), signal);
       if (holding.endedAtNs !== undefined) continue;
       const suspects = suspectsByLeaseId.get(holding.lease.id) ?? appIds;
-      const appId = (suspects === appIds ? appIds[attempt % appIds.length] : suspects[0]) ?? '';
+      // Each pass starts with another service. Otherwise the search could stay one step behind services that take turns.
+      const turn = (attempt + Math.floor(attempt / appIds.length)) % appIds.length;
+      const appId = (suspects === appIds ? appIds[turn] : suspects[0]) ?? '';
       attempt += 1;
       const fromNs = this.nowNs();
       const result = await this.attempt(appId, holding);
