@@ -106,6 +106,7 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
     modules: ['node:*', 'zod', '@bufbuild/protobuf'],
   },
   embedded: { code: ['base', 'server', 'gateway'], files: ['src/client/access/initial.ts'], modules: ['node:timers'] },
+  revert: { code: ['base', 'kv', 'client', 'kit'], modules: ['node:*'] },
   mirror: {
     code: ['base'],
     types: ['kv'],
@@ -144,12 +145,14 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
       'kit',
       'embedded',
       'mirror',
+      'revert',
       'local',
       'sim',
       'chaos',
     ],
     files: [
       'src/base/assert.ts',
+      'src/base/bytes.ts',
       'src/base/escapes.ts',
       'src/base/failure-tolerance.ts',
       'src/base/progress-meter.ts',

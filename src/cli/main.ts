@@ -40,6 +40,7 @@ const commandGroups: readonly CommandGroup[] = [
     names: ['history', 'diff', 'undo', 'revision-at', 'compact'],
     load: async () => (await import('./commands/history.js')).addHistoryCommands,
   },
+  { names: ['revert'], load: async () => (await import('./commands/revert.js')).addRevertCommand },
   { names: ['watch'], load: async () => (await import('./commands/watch.js')).addWatchCommand },
   { names: ['lease'], load: async () => (await import('./commands/leases.js')).addLeaseCommands },
   { names: ['lock', 'elect'], load: async () => (await import('./commands/lock.js')).addLockCommands },

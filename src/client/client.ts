@@ -31,7 +31,7 @@ import { Entry } from './entry.js';
 import { remainingRange } from './key-order.js';
 import type { EntryRange, Kvorum, UpdateFunction } from './api.js';
 import { createHistoryCalls, writeAndReadPrevious, type Requester } from './history/calls.js';
-import { diff, readKeyHistory, undo } from './history/history.js';
+import { diff, historyCalls, readKeyHistory, undo, type HistoryCalls } from './history/history.js';
 import type { Change, Difference, UndoResult } from './history/types.js';
 import { leaseTimes, LeaseTimes } from './leases/lease-times.js';
 import { Leases } from './leases/leases.js';
@@ -603,6 +603,10 @@ export class KvorumClient implements Kvorum {
   }
 
   /** @internal For the mirror and `kvorum lease list`. */
+  [historyCalls](options: CallOptions): HistoryCalls {
+    return createHistoryCalls(this.#requester, options);
+  }
+
   [leaseTimes](): LeaseTimes {
     return this.#leaseTimes;
   }

@@ -63,6 +63,7 @@ describe('parsing', () => {
       'undo',
       'revision-at',
       'compact',
+      'revert',
       'watch',
       'lease list',
       'lease grant',

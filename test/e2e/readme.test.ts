@@ -104,7 +104,7 @@ describe('README', () => {
       .filter(({ options }) => options.some(({ envVar }) => envVar === 'KVORUM_ENDPOINTS'))
       .map(fullCommandName);
     expect(names.join()).toBe(
-      'put,get,delete,range,count,ttl,txn,history,diff,undo,revision-at,compact,watch,lease list,lease grant,' +
+      'put,get,delete,range,count,ttl,txn,history,diff,undo,revision-at,compact,revert,watch,lease list,lease grant,' +
         'lease keep,lease revoke,lease keys,lock,elect,kit overview,log events,log followers,log skip,log forget,log retention,log trim,' +
         'task list,task show,task retry,task cancel,task discard,task retry-dead,task discard-dead,' +
         'task send,task limit,task pause,task resume,task schedules,task unschedule,' +

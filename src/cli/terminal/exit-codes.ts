@@ -39,6 +39,8 @@ export const exitCodes = {
   programFailed: 16,
   /** `start`: a restored cluster has replaced this one. Unlike after `removed`, the data may still be needed. */
   superseded: 17,
+  /** `revert`, `log untrim`: the command completed, but kept some keys that other clients have written or hold. */
+  keysKept: 18,
   /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
 } as const;
@@ -69,6 +71,8 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
     '`chaos`: your command, service or check failed or hung, or neither the command nor any service connected; no guarantee of kvorum was violated',
   superseded:
     '`start`: a cluster restored from this one runs at a member address; keep the data, and do not restart the node',
+  keysKept:
+    '`revert`, `log untrim`: it completed, but kept the listed keys or streams, which are in use or changed later',
   interrupted: 'interrupted by Ctrl-C',
 };
 

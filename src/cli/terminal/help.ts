@@ -27,7 +27,8 @@ const summariesByHeading: Readonly<Record<string, Readonly<Record<string, string
   'History:': {
     history: 'show the changes of a key',
     diff: 'show what differs between two revisions',
-    undo: 'revert the changes of a revision',
+    undo: 'take back one revision, atomically',
+    revert: 'take back the changes of a period',
     'revision-at': 'print the revision at a given time',
     compact: 'discard the history before a revision',
   },
@@ -77,6 +78,7 @@ export const examplesByCommand: Readonly<Record<string, readonly string[]>> = {
   ttl: ['ttl sessions/7', 'ttl --set 30m sessions/7', 'ttl --remove sessions/7'],
   watch: ['watch app/mode', 'watch --prefix app/ --json'],
   history: ['history app/mode'],
+  revert: ['revert --prefix users/ --from 15m', 'revert --prefix users/ --from 4100 --to 4180 --yes'],
   lock: ['lock jobs/report -- ./report.sh'],
   status: ['status', 'status --endpoints db-1:7401,db-2:7401 --json'],
   export: ['export --prefix app/ app.ndjson'],

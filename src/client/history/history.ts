@@ -21,6 +21,9 @@ import { Entry } from '../entry.js';
 import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
 
+/** The symbol that names a client's method for `HistoryCalls`, for the CLI. It is not part of the public API. */
+export const historyCalls = Symbol('historyCalls');
+
 /** The requests that these calls make. Each is limited to the call's remaining time. */
 export interface HistoryCalls {
   keyHistory(key: ByteString, revision: Revision, limit: number): Promise<ChangesResponse>;
@@ -84,6 +87,22 @@ export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, t
 
 /** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
 export async function undo(
+  calls: HistoryCalls,
+  revision: Revision,
+  span: KeySpan,
+  skipLeased: boolean,
+): Promise<UndoResult> {
+  try {
+    return await undoAtomically(calls, revision, span, skipLeased);
+  } catch (error) {
+    if (!KvorumError.is(error, 'TOO_LARGE') && !KvorumError.is(error, 'CONFLICT')) throw error;
+    const { code, message, details } = error;
+    const advice = `to restore the keys in parts and keep later writes, use kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`;
+    throw new KvorumError(code, `${message}; ${advice}`, { details, cause: error });
+  }
+}
+
+async function undoAtomically(
   calls: HistoryCalls,
   revision: Revision,
   span: KeySpan,

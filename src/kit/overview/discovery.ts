@@ -40,9 +40,9 @@ const skippedDirectory = 'kvorum/requests/';
 
 /** A prefix may end in any separator, so `jobs:t/` is the child `t/` of the prefix `jobs:`. */
 const childPattern = /^(.*[^\p{L}\p{N}])([a-z]+\/|about)$/su;
-const indexNames = ['q/', 'at/', 'kw/', 'run/', 'dead/', 'x/'];
+export const indexNames = ['q/', 'at/', 'kw/', 'run/', 'dead/', 'x/'];
 /** The directories that hold no other queue or log. The followers of a log, in `c/`, can have task queues. */
-const ownNamesByKind = {
+export const ownNamesByKind = {
   log: ['e/', 's/', 'f/'],
   queue: [
     ...indexNames,

@@ -1,0 +1,33 @@
+// Parses a point in a running cluster's history, and finds its revision.
+
+import { InvalidArgumentError } from 'commander';
+import { KvorumError, type Kvorum } from '../../client/index.js';
+import { integerParser, parseDuration } from './options.js';
+
+/** A revision or a time. */
+export type Moment = number | Date;
+
+export const momentHelp = 'a revision, a date such as 2026-01-31T12:00:00Z, or a duration before now such as 10m';
+
+export function parseDate(text: string): Date {
+  if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
+  const date = new Date(text);
+  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
+  throw new InvalidArgumentError('It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.');
+}
+
+export function parseMoment(text: string): Moment {
+  return /^\d+$/.test(text) ? integerParser(0)(text) : parseDate(text);
+}
+
+export async function findRevision(client: Kvorum, moment: Moment): Promise<number> {
+  return typeof moment === 'number' ? moment : client.revisionAt(moment);
+}
+
+/** Replaces the advice of a COMPACTED error, and throws any other error as it is. */
+export function throwWithBackupAdvice(error: unknown): never {
+  if (!KvorumError.is(error, 'COMPACTED')) throw error;
+  const cause = error.message.replace(/; read without a revision/, '');
+  const message = `${cause}; to get older keys from a backup, use kvorum export --from-backup and kvorum import ("Bring back one prefix" in docs/operations/restore.md)`;
+  throw new KvorumError('COMPACTED', message, { details: error.details, cause: error });
+}

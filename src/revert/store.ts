@@ -1,0 +1,46 @@
+// The requests that planning and applying a revert share.
+
+import type { ByteString } from '../base/bytes.js';
+import { historyCalls, type HistoryCalls } from '../client/history/history.js';
+import type { KvorumClient } from '../client/index.js';
+import type { LeaseId, Revision } from '../kv/commands.js';
+import { decide, toKeyState, type Decision, type KeyState, type OldVersion, type PlannedKey } from './decision.js';
+
+/** The number of keys that are read at once. With the largest values, they hold about 100 MB for each version. */
+export const concurrentKeysMax = 64;
+
+export class RevertStore {
+  readonly client: KvorumClient;
+  readonly signal: AbortSignal | undefined;
+
+  constructor(client: KvorumClient, signal?: AbortSignal) {
+    this.client = client;
+    this.signal = signal;
+  }
+
+  /** Each access starts a new deadline, because a revert may take much longer than one call. */
+  get calls(): HistoryCalls {
+    return this.client[historyCalls]({ signal: this.signal });
+  }
+
+  /** `readableKey` is any key that the user may read. */
+  async currentRevision(readableKey: ByteString): Promise<Revision> {
+    return (await this.calls.keyHistory(readableKey, 0, 1)).revision;
+  }
+
+  /** Unlike a get, the key's history also shows a delete. */
+  async readState(key: ByteString, old: OldVersion | undefined, revision: Revision): Promise<KeyState> {
+    const { changes } = await this.calls.keyHistory(key, revision, 1);
+    return toKeyState(changes[0], old);
+  }
+
+  /** Reads the time that the keys' TTLs have left now, and decides on each key. */
+  async decideAll(keys: readonly PlannedKey[], to: Revision): Promise<Decision[]> {
+    const keyByLease = new Map<LeaseId, ByteString>();
+    for (const { key, old, state } of keys) keyByLease.set(old?.leaseId ?? 0, key).set(state.leaseId, key);
+    keyByLease.delete(0);
+    const leases = await this.calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
+    const remainingMsByLease = new Map(leases.map(({ leaseId, remainingMs }) => [leaseId, remainingMs]));
+    return keys.map((planned) => decide(planned, to, remainingMsByLease));
+  }
+}

@@ -1,0 +1,106 @@
+// `kvorum revert` and the hints of `kvorum undo`, against a real node.
+
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
+import { connect, type KvorumClient } from '../../src/client/index.js';
+import { log } from '../../src/kit/index.js';
+import { cleanUpAll, runCommand, startSingleNode, type CommandResult, type TestCluster } from './processes.js';
+
+let node: TestCluster;
+let kv: KvorumClient;
+const planDirectory = mkdtempSync(join(tmpdir(), 'kvorum-plans-'));
+
+beforeAll(async () => {
+  node = await startSingleNode();
+  kv = await connect({ endpoints: (node.environment['KVORUM_ENDPOINTS'] ?? '').split(','), timeoutMs: 120_000 });
+});
+afterAll(async () => {
+  await kv.close();
+  await cleanUpAll();
+  rmSync(planDirectory, { recursive: true });
+});
+
+function kvorum(line: string, directory = planDirectory): Promise<CommandResult> {
+  return runCommand(line.split(' '), { environment: { ...node.environment, TMPDIR: directory } });
+}
+
+const textOf = async (key: string): Promise<string | undefined> => (await kv.get(key))?.text();
+const suggestedCommand = (text: string): string => /kvorum (revert .*)/.exec(text)?.[1] ?? expect.unreachable(text);
+
+test('revert shows its plan, applies it with the printed command, and prints how to take it back', async () => {
+  await kv.put('r/later', 'old');
+  const { revision: from } = await kv.put('r/1', 'old');
+  await kv.delete({ prefix: 'r/' });
+  const { revision: to } = await kv.put('r/2', 'bad');
+
+  const plan = await kvorum(`revert --prefix r/ --from ${from}`);
+  expect(plan.stdout).toContain(`cluster ${(await kv.status()).clusterId}`);
+  expect(plan.stdout).toMatch(/2 +to restore +r\/1, r\/later\n +1 +to delete +r\/2\n.*not atomic/);
+  expect(suggestedCommand(plan.stdout)).toBe(`revert --prefix r/ --from ${from} --to ${to} --yes`);
+  expect([plan.code, (await kv.put('r/later', 'new')).revision]).toEqual([0, to + 1]);
+
+  const applied = await kvorum(suggestedCommand(plan.stdout));
+  expect(applied.code).toBe(18);
+  expect(applied.stdout).toContain('kept, changed after the period: r/later\n1  restored\n1  deleted\n');
+  expect([await textOf('r/1'), await textOf('r/2'), await textOf('r/later')]).toEqual(['old', undefined, 'new']);
+
+  const back = await kvorum(`${suggestedCommand(applied.stdout)} --yes --json`);
+  expect(JSON.parse(back.stdout)).toMatchObject({ applied: true, counts: { restore: 1, delete: 1 }, unverified: 0 });
+  expect([back.code, await textOf('r/1'), await textOf('r/2')]).toEqual([0, undefined, 'bad']);
+  expect(readdirSync(planDirectory).filter((name) => name.startsWith('kvorum-revert'))).toEqual([]);
+});
+
+test('revert refuses bad input and changes to a log before it writes', async () => {
+  const { revision } = await kv.put('before', '');
+  await log(kv, 'app/log/', { Noted: z.string() }).publish({ type: 'Noted', data: '' });
+  for (const [options, message] of [
+    ['--prefix= --from 1', 'must not be empty'],
+    ['--prefix kvorum/mirror --from 1', 'skips the keys below kvorum/'],
+    ['--prefix app/ --from 2 --to 1', 'is after --to'],
+    ['--prefix app/ --from 1 --to 99999', 'is in the future'],
+    [`--prefix app/ --from ${revision}`, 'the period changed the log app/log/'],
+  ] as const) {
+    expect(await kvorum(`revert ${options} --yes`)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(message),
+    });
+  }
+  const line = `revert --prefix app/ --from ${revision} --include-kit --yes`;
+  expect((await kvorum(line, join(planDirectory, 'missing'))).stderr).toContain('cannot write the plan');
+  expect(await kv.count({ prefix: 'app/' })).toBe(2);
+  expect([(await kvorum(line)).code, await kv.count({ prefix: 'app/' })]).toEqual([0, 0]);
+});
+
+test.for(['revert', 'undo'])('%s brings back an indexed collection as the guide describes', async (command) => {
+  const [prefix, indexPrefix] = [`${command}/users/`, `${command}/users-by/`];
+  const plain = kv.collection(prefix, z.object({ email: z.string() }));
+  const users = plain.indexed(indexPrefix, { email: { key: ({ email }) => [email], unique: true } });
+  await users.put('1', { email: 'ada@example.com' });
+  const { revision } = await users.put('1', { email: 'wrong@example.com' });
+  if (command === 'revert') {
+    // A later write keeps the record's entry from being reverted.
+    await kv.put((await kv.range({ prefix: `${indexPrefix}email/s` }).all())[0]?.key ?? '', '');
+    await kvorum(`revert --prefix ${prefix} --prefix ${indexPrefix} --from ${revision - 1} --to ${revision} --yes`);
+  } else await kvorum(`undo ${revision}`);
+  expect(await users.reindex()).toMatchObject({ duplicates: [], skipped: [] });
+  expect(await users.getBy('email', 'ada@example.com')).toMatchObject({ id: '1' });
+  expect(await kv.count({ prefix: `${indexPrefix}email/s` })).toBe(1);
+  await expect(users.put('2', { email: 'ada@example.com' })).rejects.toMatchObject({ code: 'CONFLICT' });
+});
+
+test('undo points to revert if it refuses, or restores a part of a delete', async () => {
+  for (const key of ['big/1', 'big/2', 'big/3']) await kv.put(key, 'x'.repeat(1_000_000));
+  const { revision } = await kv.delete({ prefix: 'big/' });
+  const refused = await kvorum(`undo ${revision}`);
+  expect(refused.code).toBe(2);
+  expect(refused.stderr).toContain(`kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`);
+});
+
+test('revert names the procedure for backups if the history is gone', async () => {
+  await kv.compact((await kv.put('last', '')).revision);
+  const { code, stderr } = await kvorum('revert --prefix r/ --from 1 --yes');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('kvorum export --from-backup')]);
+});
