@@ -168,6 +168,29 @@ describe('a finished stream', () => {
     }),
   );
 
+  test.for(['first cursor of on', 'recreated stream'])('is saved from a paused trim by the %s', (race) =>
+    withNode(async (kv, cluster) => {
+      await briefly(cluster, (events) => writeFinished(events, 'a'));
+      // The worker of `on` registers before its cursor exists.
+      await kv.put(`${keys.followerPrefix('f')}w/1`, '');
+      await cluster.skip(2 * dayMs);
+      const [gate, slow] = [new Gate(), cluster.client()];
+      const send = slow.txn.bind(slow);
+      slow.txn = (...given) => gate.wait().then(() => send(...given));
+      const trimming = trim(slow, keys);
+      await cluster.waitFor(() => gate.isAwaited);
+      if (race === 'first cursor of on') await kv.put(keys.cursorKey('f'), cursor);
+      else {
+        // Unlike a trim, a plain delete leaves the log's settings as they are.
+        for (const prefix of [keys.streamPrefix('a'), keys.eventsPrefix]) await kv.delete({ prefix });
+        await open(kv).append('a', [added(2)], fresh);
+      }
+      gate.open();
+      await trimming;
+      expect([await streamLength(kv, 'a'), await eventCount(kv)]).toEqual([1, 1]);
+    }),
+  );
+
   test('that was finished twice does not take a later stream of its name with it', () =>
     withNode(async (kv, cluster) => {
       const events = open(kv);

@@ -308,6 +308,30 @@ export const eventLogMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'KL30b',
+    name: 'a trim misses the first cursor of a follower whose worker has registered',
+    test: { file: retention, name: 'is saved from a paused trim by the first cursor of on' },
+    edits: [
+      {
+        file: 'kit/log/trim-round.ts',
+        find: 'compare.push({ key: keys.cursorKey(name), exists: false })',
+        replace: 'continue',
+      },
+    ],
+  },
+  {
+    id: 'KL30c',
+    name: 'a trim deletes a stream that was created again meanwhile',
+    test: { file: retention, name: 'is saved from a paused trim by the recreated stream' },
+    edits: [
+      {
+        file: 'kit/log/trim-streams.ts',
+        find: '{ key: newest.key, createRevision: newest.createRevision }, ',
+        replace: '',
+      },
+    ],
+  },
+  {
     id: 'KL31',
     name: 'a stream is deleted although its version has changed',
     test: { file: retention, name: 'is saved at the last moment by an append' },
