@@ -257,6 +257,28 @@ test('an interrupted drop gives no partial result, and the index can be built ag
   expect(await users.rangeBy('team').all()).toHaveLength(250);
 });
 
+test('a drop that another caller has finished spares the rebuilt index', async () => {
+  await importUsers(3);
+  await users.reindex();
+  beforeTxn(1, () => indexedUsers(cluster.client()).reindex());
+  await users.dropIndex('team');
+  expect(idsOf((await users.page('team')).entries)).toEqual(['0', '1', '2']);
+});
+
+test('a drop spares the keys below its prefix that are no entries', async () => {
+  await users.put('1', { email: 'a', team: 'x' });
+  await kv.put('users-by/team/notes', 'kept');
+  await users.dropIndex('team');
+  expect(await indexKeys()).toEqual(['email.state', 'email/sa!!1', 'team/notes']);
+});
+
+test('a writer adds no entry during a drop', async () => {
+  await users.put('1', { email: 'a', team: 'x' });
+  beforeTxn(1, () => users.put('2', { email: 'b', team: 'x' }));
+  await users.dropIndex('team');
+  expect(await indexKeys()).toEqual(['email.state', 'email/sa!!1', 'email/sb!!2']);
+});
+
 test('an index that becomes unique must be built again', async () => {
   await plain.indexed('users-by/', { email: { key: (user) => [user.email] } }).put('1', { email: 'a' });
   expect(await errorOf(users.getBy('email', 'a'))).toMatchObject(notBuilt);
