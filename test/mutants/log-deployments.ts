@@ -58,6 +58,30 @@ export const logDeploymentMutants: readonly Mutant[] = [
       file: 'test/kit/follow.slow.test.ts',
       name: 'is trimmed neither early nor never because one clock is a year ahead',
     },
-    edits: [{ file: 'kit/log/retention.ts', find: 'nowMs = clock.wallMs()', replace: 'nowMs = kv.clock.wallMs()' }],
+    edits: [{ file: 'kit/log/retention.ts', find: 'oldMs = earlierMs', replace: 'oldMs = kv.clock.wallMs()' }],
+  },
+  {
+    id: 'LD8',
+    name: "the kit deletes by the leader's clock alone",
+    test: { file: 'test/kit/wrong-clock.slow.test.ts', name: 'that is a year ahead deletes nothing early' },
+    edits: [
+      {
+        file: 'kit/common/cluster-clock.ts',
+        find: 'earlierMs: Math.min(leaderMs, localMs)',
+        replace: 'earlierMs: leaderMs',
+      },
+    ],
+  },
+  {
+    id: 'LD9',
+    name: "a trim redates by the leader's clock alone",
+    test: { file: 'test/kit/wrong-clock.slow.test.ts', name: 'that is a year behind deletes nothing early' },
+    edits: [
+      {
+        file: 'kit/common/cluster-clock.ts',
+        find: 'laterMs: Math.max(leaderMs, localMs)',
+        replace: 'laterMs: leaderMs',
+      },
+    ],
   },
 ];

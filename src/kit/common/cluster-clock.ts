@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { readNodeWallMs } from '../../client/internal.js';
+import { platform, readNodeWallMs } from '../../client/internal.js';
 import { isTransient } from './commit.js';
 
 type Client = Pick<Kvorum, 'clock' | 'access'>;
@@ -13,6 +13,8 @@ const clockOffsetToleranceMs = 1_000;
 const refreshIntervalMs = 60_000;
 /** How far the clocks of two processes can differ after each has been corrected by the leader's. */
 export const clockErrorMsMax = 2 * clockOffsetToleranceMs;
+/** A larger difference between the two clocks is reported, because it can delay deletions noticeably. */
+const reportedOffsetMs = 60_000;
 
 interface OffsetMeasurement {
   /** The monotonic time of the response. */
@@ -33,6 +35,7 @@ export class ClusterClock {
   readonly #kv: Client;
   #lastMeasurement: OffsetMeasurement | undefined;
   #pendingMeasurement: Promise<void> | undefined;
+  #hasReportedOffset = false;
 
   private constructor(kv: Client) {
     this.#kv = kv;
@@ -51,6 +54,23 @@ export class ClusterClock {
     const correctionMs =
       (this.#lastMeasurement?.offsetMs ?? 0) - (Math.abs(jumpMs) > clockOffsetToleranceMs ? jumpMs : 0);
     return Math.floor(this.#kv.clock.wallMs() + correctionMs);
+  }
+
+  /**
+   * The earlier and the later of the leader's time and this process's own. Data is deleted by the earlier one, so that
+   * one wrong clock cannot delete it too soon. Warns once each time that the two move far apart.
+   */
+  bounds(): { readonly earlierMs: number; readonly laterMs: number } {
+    const [leaderMs, localMs] = [this.wallMs(), Math.floor(this.#kv.clock.wallMs())];
+    const isFarApart = Math.abs(leaderMs - localMs) > reportedOffsetMs;
+    if (isFarApart && !this.#hasReportedOffset) {
+      const offset = `${Math.round(Math.abs(leaderMs - localMs) / 1_000)} s ${leaderMs > localMs ? 'ahead of' : 'behind'}`;
+      platform.warn(
+        `the clock of the cluster's leader is ${offset} the clock of this process, which deletes events, streams and task records only once both call them expired; correct the wrong clock`,
+      );
+    }
+    this.#hasReportedOffset = isFarApart;
+    return { earlierMs: Math.min(leaderMs, localMs), laterMs: Math.max(leaderMs, localMs) };
   }
 
   /**

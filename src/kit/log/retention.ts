@@ -1,6 +1,6 @@
 // Runs the retention of an event log in the background. Any client that writes or consumes events does this. Each
-// deletion compares the log's settings key, so only one concurrent attempt succeeds. Ages are measured by the leader's
-// clock.
+// deletion compares the log's settings key, so only one concurrent attempt succeeds. Data expires only when both the
+// leader's clock and the process's own say so.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
@@ -82,8 +82,9 @@ async function beginRound(kv: Kvorum, keys: LogKeys): Promise<TrimRound | TrimOu
   if (!needsTrimming(about)) return 'empty';
   const clock = ClusterClock.forClient(kv);
   await clock.sync();
-  const nowMs = clock.wallMs();
-  return { kv, keys, about, aboutRevision: entry.modRevision, revision, nowMs, oldMs: nowMs - retentionMsOf(about) };
+  const { earlierMs, laterMs } = clock.bounds();
+  const oldMs = earlierMs - retentionMsOf(about);
+  return { kv, keys, about, aboutRevision: entry.modRevision, revision, nowMs: laterMs, oldMs };
 }
 
 /**

@@ -23,7 +23,7 @@ export interface TrimRound {
   readonly aboutRevision: number;
   /** The revision at which `about` was read. */
   readonly revision: number;
-  /** The leader's time. */
+  /** The later of the leader's time and the process's own. Only what is dated after it is redated. */
   readonly nowMs: number;
   /** Whatever is dated at or before this time has expired. */
   readonly oldMs: number;

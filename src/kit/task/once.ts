@@ -67,7 +67,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const [entry] = await Promise.all([tx.get(layout.recordPrefix + id), time.sync()]);
     if (entry !== undefined) {
       const { header, payload } = parseTaskRecord(entry);
-      const expiredKey = expiredIndexKey(layout, id, header, time.wallMs() - keepMs);
+      const expiredKey = expiredIndexKey(layout, id, header, time.bounds().earlierMs - keepMs);
       if (expiredKey !== undefined) tx.delete(expiredKey);
       else if (header.hash === hash) return payload;
       else {

@@ -138,7 +138,7 @@ export class TaskStarter {
     const { header } = parseTaskRecord(existing);
     if (header.endedMs !== undefined) await clusterClock.sync();
     const expiredKeyAfter = (keepMs: number): string | undefined =>
-      expiredIndexKey(layout, id, header, clusterClock.wallMs() - keepMs);
+      expiredIndexKey(layout, id, header, clusterClock.bounds().earlierMs - keepMs);
     if (expiredKeyAfter(Math.min(kitLimits.keepMsMin, this.#queue.keepMs)) !== undefined) {
       // The workers' `keepMs` applies. This process's own serves only if no worker has left one.
       const keepMs = longestKeepMs(await readWorkers(kv, layout)) ?? header.keepMs ?? this.#queue.keepMs;

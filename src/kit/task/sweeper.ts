@@ -44,7 +44,7 @@ export class Sweeper {
       [this.#scanFromMs, this.#nextFullRescanAtMs] = [0, clock.nowMs() + fullRescanIntervalMs];
     const time = ClusterClock.forClient(this.#kv);
     await time.sync();
-    const expiredAtMs = time.wallMs() - this.#keepMs();
+    const expiredAtMs = time.bounds().earlierMs - this.#keepMs();
     const page = {
       start: timedKey(ended, this.#scanFromMs),
       end: prefixRangeEnd(ended),
