@@ -5,7 +5,7 @@ import { KvorumError } from '../../src/base/errors.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { retryUntilResponse } from '../../src/kit/common/commit.js';
 import { log, type Log } from '../../src/kit/index.js';
-import { LogKeys, parseLogSettings } from '../../src/kit/log/layout.js';
+import { encodeEvent, LogKeys, parseLogSettings } from '../../src/kit/log/layout.js';
 import { writeRetention } from '../../src/kit/log/retention-setting.js';
 import { trim, trimAll } from '../../src/kit/log/retention.js';
 import { trimFinishedStreams } from '../../src/kit/log/trim-streams.js';
@@ -224,6 +224,19 @@ describe('a finished stream', () => {
       }
       await skipUntil(cluster, async () => (await eventCount(kv)) === 0);
       expect(await keysBelow(kv, keys.prefix)).toEqual([keys.settingsKey, keys.cursorKey('new')]);
+    }));
+
+  test('that is half deleted still delivers what an earlier release appends to it', () =>
+    withNode(async (kv, cluster) => {
+      await briefly(cluster, (events) => writeFinished(events, 'a', 1_001));
+      await cluster.skip(2 * dayMs);
+      await trim(kv, keys);
+      const header = { id: 'late', type: 'Added', timeMs: kv.clock.wallMs(), stream: 'a', version: 2 };
+      await kv.batch([
+        { put: keys.streamEventKey('a', 2), value: encodeEvent(header, Buffer.from('{"n":7}')) },
+        { putStamped: keys.eventsPrefix, value: encodeEvent(header) },
+      ]);
+      expect(await project(cluster, open(kv), 'new')).toEqual([7]);
     }));
 
   test.for([

@@ -147,10 +147,15 @@ export class EventReader {
       const record =
         keyText === undefined ? found : tryParseEvent(stored[next++] ?? { keyText, value: new Uint8Array() });
       const isErased = !(record instanceof KvorumError) && record.header.erased === true;
-      const isDeleted = keyText !== undefined && found.header.stream === about?.deleting?.stream;
+      const isDeleted = isBeingDeleted(found.header, about);
       return { position, id, type, record: isErased || isDeleted ? undefined : record };
     });
   }
+}
+
+/** An earlier release ignores the seal, and what it appends to a half-deleted stream is not deleted. */
+function isBeingDeleted({ stream, version = 0 }: EventHeader, about: LogSettings | undefined): boolean {
+  return about?.deleting !== undefined && stream === about.deleting.stream && version <= about.deleting.version;
 }
 
 function tryParseEvent(entry: Parameters<typeof parseEvent>[0]): EventRecord | KvorumError {
