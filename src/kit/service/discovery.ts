@@ -1,24 +1,34 @@
 // Implements `service.discover()`: keeps the instances of a service in memory, updated by a watch. A restore
 // removes all leased keys at once although their processes still run, and the watch then resends the current
 // state (a resync). An instance that is missing from a resync therefore stays listed for one more TTL, in
-// which it can register again.
+// which it can register again. A watch that fails, for example while a role is missing, is opened again.
 
+import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Watch, WatchBatch, WatchStatus } from '../../client/index.js';
+import { platform } from '../../client/internal.js';
+import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { kitLimits } from '../common/limits.js';
 import { parseInstance } from './layout.js';
 import type { Discovery, Instance } from './types.js';
 
+const retryMsMin = 250;
+const retryMsMax = 10_000;
+
 export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   readonly #kv: Kvorum;
   readonly #prefix: string;
-  readonly #watch: Watch;
+  #watch: Watch;
+  /** The instances reflect all changes up to this revision. */
+  #revision: number;
   /** By key. */
   readonly #instancesByKey = new Map<string, Instance<Meta>>();
   /** For each key that a resync has not confirmed, cancels its removal. */
   readonly #cancelRemovalByKey = new Map<string, () => void>();
   #instances: readonly Instance<Meta>[] = [];
   #roundRobinIndex: number;
-  #endReason: { readonly error: unknown } | undefined;
+  readonly #closing = new AbortController();
+  /** A new object for each failure of the watch, so that a reader of `changes` notices it. */
+  #lastFailure: { readonly error: unknown } | undefined;
   /** The readers of `changes` that are waiting. */
   readonly #waiters = new Set<() => void>();
 
@@ -30,8 +40,9 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     this.#roundRobinIndex = Math.floor(kv.clock.random() * 2 ** 30);
     for (const entry of entries) this.#updateInstance(entry.keyText, entry);
     this.#publishInstances();
-    this.#watch = kv.watch({ prefix, startRevision: revision + 1 });
-    void this.#consumeWatch();
+    this.#revision = revision;
+    this.#watch = this.#openWatch();
+    void this.#follow();
   }
 
   get instances(): readonly Instance<Meta>[] {
@@ -43,7 +54,9 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   }
 
   get status(): WatchStatus {
-    return this.#watch.status;
+    const { status } = this.#watch;
+    const isRetrying = status.state === 'ended' && !this.#closing.signal.aborted;
+    return isRetrying ? { state: 'stalled', revision: this.#revision } : status;
   }
 
   [Symbol.iterator](): Iterator<Instance<Meta>> {
@@ -55,16 +68,21 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   }
 
   async *changes(): AsyncGenerator<readonly Instance<Meta>[], void> {
-    for (let seen: readonly Instance<Meta>[] | undefined; this.#endReason === undefined;) {
+    const earlierFailure = this.#lastFailure;
+    for (let seen: readonly Instance<Meta>[] | undefined; ;) {
+      if (this.#lastFailure !== earlierFailure) throw this.#lastFailure?.error as Error;
+      if (this.#closing.signal.aborted) return;
       if (seen === this.#instances) await new Promise<void>((resolve) => this.#waiters.add(resolve));
       else yield (seen = this.#instances);
     }
-    if (this.#endReason.error !== undefined) throw this.#endReason.error as Error;
   }
 
   close(): void {
     this.#watch.close();
-    this.#finish(undefined);
+    this.#closing.abort();
+    for (const cancel of this.#cancelRemovalByKey.values()) cancel();
+    this.#cancelRemovalByKey.clear();
+    this.#wakeWaiters();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -72,22 +90,46 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     return Promise.resolve();
   }
 
-  async #consumeWatch(): Promise<void> {
-    try {
-      for await (const batch of this.#watch) if (this.#endReason === undefined) this.#apply(batch);
-      this.#finish(undefined);
-    } catch (error) {
-      this.#finish(error);
-    }
+  #openWatch(): Watch {
+    return this.#kv.watch({ prefix: this.#prefix, startRevision: this.#revision + 1 });
   }
 
-  #apply({ kind, isFirst, events, more }: WatchBatch): void {
+  /** Follows the instances until the discovery or its client is closed. */
+  async #follow(): Promise<void> {
+    const { clock } = this.#kv;
+    const { signal } = this.#closing;
+    for (let failures = 0; ;) {
+      try {
+        if (failures > 0) {
+          this.#watch = this.#openWatch();
+          await this.#watch.started;
+          failures = 0;
+        }
+        for await (const batch of this.#watch) if (!signal.aborted) this.#apply(batch);
+        break;
+      } catch (error) {
+        if (signal.aborted || KvorumError.is(error, 'CLOSED')) break;
+        failures++;
+        this.#lastFailure = { error };
+        this.#wakeWaiters();
+        if (failures === 1)
+          platform.warn(`the discovery of ${this.#prefix} keeps its last instances while it retries: ${String(error)}`);
+      }
+      const isDue = await sleepUnlessAborted(clock, backoffMs(clock, failures, retryMsMin, retryMsMax), signal);
+      if (!isDue || signal.aborted) break;
+    }
+    this.close();
+  }
+
+  #apply({ kind, isFirst, events, more, revision }: WatchBatch): void {
     if (kind === 'resync' && isFirst) {
       for (const [key, { ttlMs }] of this.#instancesByKey)
         if (!this.#cancelRemovalByKey.has(key)) this.#removeLater(key, ttlMs);
     }
     for (const { keyText, entry } of events) this.#updateInstance(keyText, entry);
-    if (!more) this.#publishInstances();
+    if (more) return;
+    this.#revision = revision;
+    this.#publishInstances();
   }
 
   #removeLater(key: string, ttlMs: number): void {
@@ -117,13 +159,6 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     const instances = [...this.#instancesByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
     if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
     this.#instances = Object.freeze(instances);
-    this.#wakeWaiters();
-  }
-
-  #finish(error: unknown): void {
-    this.#endReason ??= { error };
-    for (const cancel of this.#cancelRemovalByKey.values()) cancel();
-    this.#cancelRemovalByKey.clear();
     this.#wakeWaiters();
   }
 

@@ -38,7 +38,10 @@ export interface ServiceRegistration extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** The instances of a service, kept up to date in memory. While the cluster is unreachable, they stay as they were. */
+/**
+ * The instances of a service, kept up to date in memory. While the cluster is unreachable or denies the read, they stay
+ * as they were.
+ */
 export interface Discovery<Meta = unknown> extends Iterable<Instance<Meta>>, AsyncDisposable {
   /** In order of their ids. The array is replaced, not changed, when an instance comes or goes. */
   readonly instances: readonly Instance<Meta>[];
@@ -49,7 +52,7 @@ export interface Discovery<Meta = unknown> extends Iterable<Instance<Meta>>, Asy
   pick(): Instance<Meta> | undefined;
   /**
    * Yields the current instances, and then the instances after each change. A slow reader gets only the latest.
-   * Iteration ends on `close`, and fails as a watch does.
+   * Iteration ends on `close`, and fails as a watch does. The discovery itself then retries, so you can iterate again.
    */
   changes(): AsyncIterable<readonly Instance<Meta>[]>;
   close(): void;
