@@ -11,6 +11,7 @@ import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTim
 import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
+import { platform } from '../links/platform.js';
 import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
@@ -40,6 +41,8 @@ export class OpenLiveView implements LiveView {
   /** Events of the revision or snapshot that is still incomplete. */
   #incompleteEvents: WatchEvent[] = [];
   #error: KvorumError | undefined;
+  /** The failure that the next read reports. */
+  #unreportedError: KvorumError | undefined;
   #isExcluded: ((entry: Entry) => boolean) | undefined;
 
   /** `timeoutMs` is the default call timeout. */
@@ -56,6 +59,7 @@ export class OpenLiveView implements LiveView {
   }
 
   get size(): number {
+    this.#warnIfFailed();
     return this.#entries.size;
   }
 
@@ -68,14 +72,17 @@ export class OpenLiveView implements LiveView {
   }
 
   get(key: BytesLike): Entry | undefined {
+    this.#warnIfFailed();
     return this.#entries.get(checkKey(key));
   }
 
   has(key: BytesLike): boolean {
+    this.#warnIfFailed();
     return this.#entries.has(checkKey(key));
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
+    this.#warnIfFailed();
     this.#sortedEntries ??= [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
     return this.#sortedEntries[Symbol.iterator]() as IterableIterator<Entry>;
   }
@@ -148,11 +155,21 @@ export class OpenLiveView implements LiveView {
   close(): void {
     this.#subscription.close();
     this.#end(new KvorumError('CLOSED', 'the view was closed'));
+    this.#unreportedError = undefined;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     this.close();
     return Promise.resolve();
+  }
+
+  #warnIfFailed(): void {
+    if (this.#unreportedError === undefined) return;
+    const { code, message } = this.#unreportedError;
+    this.#unreportedError = undefined;
+    platform.warn(
+      `a live view has failed, and returns its stale entries of revision ${this.#revision}; open a new view (${code}: ${message})`,
+    );
   }
 
   #applyBatch({ batch, bytes, sourceStream }: ReceivedBatch): void {
@@ -200,6 +217,7 @@ export class OpenLiveView implements LiveView {
   #end(error: KvorumError): void {
     if (this.#error !== undefined) return;
     this.#error = error;
+    if (error.code !== 'CLOSED') this.#unreportedError = error;
     for (const waiter of [...this.#waiters]) waiter.onDone(error);
     for (const feed of [...this.#changeIterators]) feed.end(error);
   }

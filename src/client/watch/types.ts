@@ -130,7 +130,10 @@ export interface LiveView extends Iterable<Entry>, AsyncDisposable {
   readonly size: number;
   /** The revision that all entries reflect. */
   readonly revision: Revision;
-  /** The state of the underlying watch. A view that has ended keeps its entries, which become stale. */
+  /**
+   * The state of the underlying watch. A view that has ended keeps its entries, which become stale. If it has failed,
+   * the next read emits a process warning.
+   */
   readonly status: WatchStatus;
   /** Returns the entry, or `undefined` if the key does not exist or is outside the view's range. */
   get(key: BytesLike): Entry | undefined;
