@@ -3,11 +3,12 @@
 // stopped. If the target may have missed changes, the mirror fails with an error that says what to do.
 
 import { KvorumError, type Kvorum, type RangeSelection, type WatchStatus } from '../client/index.js';
+import { checkRange } from '../client/arguments.js';
 import { bumpRevisionOrWarn, takeoverRevision } from './raise-revision.js';
 import { escapeKey } from '../base/escapes.js';
 import { checkShortRevision } from '../kv/revision-gaps.js';
-import { copyBatches } from './copy.js';
-import { MirroredKeys } from './mirrored-keys.js';
+import { copyBatches, mergeByKey } from './copy.js';
+import { MirroredKeys, type MirroredEntry } from './mirrored-keys.js';
 import { hasKeysOutside } from './other-data.js';
 import { SourceFollower } from './follow.js';
 import { splitIntoTransactions, type BacklogBatch } from './backlog.js';
@@ -195,6 +196,7 @@ export class Mirror {
       return this.record;
     }
     if (!overwrite) await this.checkTargetEmpty();
+    else if (range?.prefix !== undefined && checkRange(range).start === '') await this.checkCopyDeletesNothing();
     const revision = await this.newestRevision();
     const record: MirrorRecord = { ...wanted, phase: 'copying', revision, through: undefined, writer };
     await this.commit([], record);
@@ -220,6 +222,21 @@ export class Mirror {
       );
     }
     return sourceId;
+  }
+
+  /** An empty prefix is usually an unset shell variable, and the switch-over would also compact what it deletes. */
+  private async checkCopyDeletesNothing(): Promise<void> {
+    const scan = (side: MirrorSide): AsyncGenerator<MirroredEntry, void> => {
+      const options = { keysOnly: true, signal: this.options.signal };
+      return this.keys.scan(side, scanWithRetries(this.retrier, side, this.options[side], options));
+    };
+    for await (const [key, wanted] of mergeByKey(scan('source'), scan('target'))) {
+      if (wanted !== undefined) continue;
+      throw new KvorumError(
+        'INVALID_ARGUMENT',
+        `--prefix is empty, so --overwrite would delete keys of the target, such as ${escapeKey(key)}; to replace all of its keys, omit --prefix`,
+      );
+    }
   }
 
   private async checkTargetEmpty(): Promise<void> {
