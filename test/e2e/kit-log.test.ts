@@ -73,14 +73,21 @@ test('kvorum log lists events and followers, skips and forgets', async () => {
   });
 });
 
-test('kvorum log sets a retention, and trims', async () => {
+test('kvorum log sets a retention, trims, and takes the trim back', async () => {
   const { client } = running;
   await client.batch([{ putStamped: 'aged/e/', value: '{"id":"old","type":"Said","timeMs":0}\n""' }]);
   await log(client, 'aged/', { Said: z.string() }).publish({ type: 'Said', data: 'new' });
-  expect(await linesOf('log retention aged/ 90d')).toEqual(['90d']);
+  expect(await linesOf('log retention aged/ 12m --dry-run')).toEqual([
+    'dry run: aged/ would keep its events for 12 minutes instead of forever; 1 published event and 0 finished streams are due for deletion now',
+  ]);
+  expect(await linesOf('log retention aged/')).toEqual(['forever']);
+  const { revision } = await client.getWithRevision('aged/about');
+  const stated = expect.stringContaining('for 90 days instead of forever; 1 published event') as string;
+  expect(await run('log retention aged/ 90d')).toMatchObject({ code: 0, stdout: '90d\n', stderr: stated });
   expect(await jsonOf('log retention aged/')).toEqual([{ retentionMs: 90 * 86_400_000 }]);
   expect(await jsonOf('log trim aged/')).toEqual([{ remaining: 1 }]);
-  expect(await jsonOf('log retention aged/ forever')).toEqual([{ retentionMs: null }]);
+  expect(await run('log retention aged/ forever --json')).toMatchObject({ code: 0, stdout: '{"retentionMs":null}\n' });
+  expect(await linesOf(`log untrim aged/ --from ${revision}`)).toEqual(['restored 1 published event and 0 streams']);
   expect(await run('log retention aged/ 5m')).toMatchObject({ code: 2, stderr: expect.stringContaining('from 10m') });
   expect([(await run('log retention typo/ 1d')).code, await client.count({ prefix: 'typo/' })]).toEqual([3, 0]);
 });

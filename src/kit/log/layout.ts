@@ -23,6 +23,8 @@ export class LogKeys {
   readonly followersEnd: string;
   /** The prefix of the records of finished streams (`FinishRecord`), whose keys end in a stamp. */
   readonly finishedPrefix: string;
+  /** The prefix of the events of all streams. */
+  readonly streamsPrefix: string;
 
   constructor(prefix: string) {
     this.prefix = prefix;
@@ -31,6 +33,7 @@ export class LogKeys {
     this.followersPrefix = `${prefix}c/`;
     this.followersEnd = `${prefix}c0`;
     this.finishedPrefix = `${prefix}f/`;
+    this.streamsPrefix = `${prefix}s/`;
   }
 
   /** The events after a position, or all for the empty position. */
@@ -39,7 +42,7 @@ export class LogKeys {
   }
 
   streamPrefix(stream: string): string {
-    return `${this.prefix}s/${stream}\0`;
+    return `${this.streamsPrefix}${stream}\0`;
   }
 
   /** An appended event. */

@@ -17,6 +17,13 @@ export function checkRetentionMs(value: unknown): number {
   return value === Infinity ? Infinity : checkKeepMs(value, 'the retention in milliseconds');
 }
 
+export function checkWithinKeepMs(keys: LogKeys, { keepMs = Infinity }: LogSettings, retentionMs: number): void {
+  if (retentionMs <= keepMs) return;
+  throw invalidArgumentError(
+    `the retention of the log ${keys.prefix} cannot exceed the keepMs ${keepMs} that it was created with, because earlier releases still trim by that value; use a new prefix for a longer retention`,
+  );
+}
+
 /** Returns the new settings, or `undefined` if the log does not exist. */
 export async function writeRetention(kv: Kvorum, keys: LogKeys, retentionMs: number): Promise<LogSettings | undefined> {
   const key = keys.settingsKey;
@@ -24,11 +31,7 @@ export async function writeRetention(kv: Kvorum, keys: LogKeys, retentionMs: num
     const entry = await kv.get(key);
     if (entry === undefined) return undefined;
     const about = parseLogSettings(entry);
-    if (retentionMs > (about.keepMs ?? Infinity)) {
-      throw invalidArgumentError(
-        `the retention of the log ${keys.prefix} cannot exceed the keepMs ${about.keepMs} that it was created with, because earlier releases still trim by that value; use a new prefix for a longer retention`,
-      );
-    }
+    checkWithinKeepMs(keys, about, retentionMs);
     if (retentionMsOf(about) === retentionMs) return about;
     const changed = { ...about, retentionMs: retentionMs === Infinity ? undefined : retentionMs };
     const update = {

@@ -61,7 +61,7 @@ async function readExpiredEvents(
   return expired;
 }
 
-function dateEvent(entry: Entry, { seen }: LogSettings): DatedEvent {
+export function dateEvent(entry: Entry, { seen }: LogSettings): DatedEvent {
   const key = entry.keyText;
   const latestMs = seen !== undefined && extractStamp(key) <= seen.position ? seen.timeMs : Infinity;
   const header = tryParseHeader(entry);

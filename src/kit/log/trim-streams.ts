@@ -21,7 +21,7 @@ const batchEventsMax = 1_000;
 const doubtfulStreamsMax = 8;
 
 /** It has the form of an erased event, so that earlier releases can parse it. */
-const sealValue = encodeEvent({ id: '', type: '', timeMs: 0, erased: true });
+export const sealValue = encodeEvent({ id: '', type: '', timeMs: 0, erased: true });
 
 interface FinishedStream extends FinishRecord {
   /** The key of the record. */

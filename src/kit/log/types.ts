@@ -219,9 +219,9 @@ export interface Log<Schemas extends EventSchemas = EventSchemas> {
    */
   erase(stream: string): Promise<number>;
   /**
-   * Declares a stream finished. It is deleted once the log's retention has passed since this call and every follower
-   * has passed its events, unless it is appended to meanwhile. Its name then counts as new, so `expected: 0` succeeds
-   * again, and new followers do not see its events. Fails with CONFLICT as `append` does.
+   * Declares a stream finished. It is deleted once the log's retention has passed since the first call with this
+   * version and every follower has passed its events, unless it is appended to meanwhile. Its name then counts as new,
+   * so `expected: 0` succeeds again, and new followers do not see its events. Fails with CONFLICT as `append` does.
    */
   finish(stream: string, options: FinishOptions): Promise<void>;
   /** Returns the log's retention in milliseconds; `Infinity` if it keeps everything. */

@@ -1,21 +1,14 @@
-// `kvorum log`: lists the events and followers of a log, unblocks or removes a follower, and manages retention.
+// `kvorum log`: lists the events and followers of a log, and unblocks or removes a follower.
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { isStamp } from '../../../kit/common/stamps.js';
 import { forgetFollower, skipEvent } from '../../../kit/log/cursors.js';
 import { listEvents, listFollowers } from '../../../kit/log/inspect.js';
 import { LogKeys } from '../../../kit/log/layout.js';
-import { checkRetentionMs, readRetention, writeRetention } from '../../../kit/log/retention-setting.js';
-import { trimAll } from '../../../kit/log/retention.js';
 import { tryDecodeUtf8, escapeBytes, bytesToJson } from '../../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
-import {
-  integerParser,
-  parseMilliseconds,
-  parseNonEmpty,
-  withClient,
-  type ClientFlags,
-} from '../../terminal/options.js';
+import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
+import { addRetentionCommands } from './log-retention.js';
 import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 
 interface EventFlags extends ClientFlags {
@@ -58,54 +51,7 @@ export function addLogCommands(program: Command): void {
       }
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);
     });
-  command('retention')
-    .description(
-      'print or set how long published events and finished streams are kept; it applies to existing events too',
-    )
-    .argument('[time]', 'the new retention: at least 10m, such as 30d, or forever', parseRetention)
-    .action(showOrSetRetention);
-  command('trim')
-    .description('delete what has expired now, as the processes that use the log do about once a minute')
-    .action(trimLog);
-}
-
-function parseRetention(text: string): number {
-  try {
-    return text === 'forever' ? Infinity : checkRetentionMs(parseMilliseconds(text));
-  } catch {
-    throw new InvalidArgumentError('It must be a duration from 10m to 36500d, for example 12h or 30d, or forever.');
-  }
-}
-
-/** Uses the largest unit that is exact, so that the text can be passed back to the command. */
-function formatRetention(retentionMs: number): string {
-  if (retentionMs === Infinity) return 'forever';
-  const unit = ['d', 'h', 'm', 's'].find((name) => retentionMs % parseMilliseconds(`1${name}`) === 0) ?? 'ms';
-  return `${retentionMs / parseMilliseconds(`1${unit}`)}${unit}`;
-}
-
-function missingLogError(prefix: string): Error {
-  return new NonZeroResultError('keyNotFound', `there is no log below ${prefix}; its first event creates it`);
-}
-
-async function showOrSetRetention(prefix: string, wantedMs: number | undefined, flags: ClientFlags): Promise<void> {
-  const keys = new LogKeys(prefix);
-  const retentionMs = await withClient(flags, async (client) => {
-    if (wantedMs !== undefined) await writeRetention(client, keys, wantedMs);
-    return readRetention(client, keys);
-  });
-  if (retentionMs === undefined) throw missingLogError(prefix);
-  await writeRow(flags, { retentionMs: retentionMs === Infinity ? null : retentionMs }, [formatRetention(retentionMs)]);
-}
-
-async function trimLog(prefix: string, flags: ClientFlags): Promise<void> {
-  const keys = new LogKeys(prefix);
-  const remaining = await withClient(flags, async (client) => {
-    if ((await readRetention(client, keys)) === undefined) throw missingLogError(prefix);
-    await trimAll(client, keys);
-    return client.count({ prefix: keys.eventsPrefix });
-  });
-  await writeRow(flags, { remaining }, [`remaining events: ${remaining}`]);
+  addRetentionCommands(command);
 }
 
 function parsePosition(text: string): string {

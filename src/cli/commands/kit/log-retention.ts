@@ -1,0 +1,139 @@
+// `kvorum log retention`, `trim` and `untrim`: set how long a log keeps its events, delete them, and bring them back.
+
+import { InvalidArgumentError, type Command } from 'commander';
+import { escapeControls } from '../../../base/escapes.js';
+import type { Kvorum } from '../../../client/index.js';
+import { countDue, type DueCounts } from '../../../kit/log/due.js';
+import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
+import { checkRetentionMs, checkWithinKeepMs, writeRetention } from '../../../kit/log/retention-setting.js';
+import { trimAll } from '../../../kit/log/retention.js';
+import { untrim } from '../../../kit/log/untrim.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
+import { parseMilliseconds, withClient, type ClientFlags } from '../../terminal/options.js';
+import { printMessage } from '../../terminal/output.js';
+import { writeRow } from './shared.js';
+
+const wordByUnit = { d: 'day', h: 'hour', m: 'minute', s: 'second', ms: 'millisecond' } as const;
+
+/** `command` adds a subcommand whose first argument is the log's prefix. */
+export function addRetentionCommands(command: (name: string) => Command): void {
+  command('retention')
+    .description(
+      'print or set how long published events and finished streams are kept; it applies to existing events too',
+    )
+    .argument('[time]', 'the new retention: at least 10m (minutes), such as 30d, or forever', parseRetention)
+    .option('--dry-run', 'show what would be due for deletion, and change nothing')
+    .action(showOrSetRetention);
+  command('trim')
+    .description('delete what has expired now, as the processes that use the log do about once a minute')
+    .action(trimLog);
+  command('untrim')
+    .description('bring back the events and streams that were deleted, from the history; correct the retention first')
+    .requiredOption('--from <moment>', `a moment before the first deletion: ${momentHelp}`, parseMoment)
+    .action(untrimLog);
+}
+
+function parseRetention(text: string): number {
+  try {
+    return text === 'forever' ? Infinity : checkRetentionMs(parseMilliseconds(text));
+  } catch {
+    throw new InvalidArgumentError('It must be a duration from 10m to 36500d, for example 12h or 30d, or forever.');
+  }
+}
+
+/** Uses the largest unit that is exact, so that the text can be passed back to the command. */
+function splitDuration(durationMs: number): { readonly count: number; readonly unit: keyof typeof wordByUnit } {
+  const unit = (['d', 'h', 'm', 's'] as const).find((name) => durationMs % parseMilliseconds(`1${name}`) === 0) ?? 'ms';
+  return { count: durationMs / parseMilliseconds(`1${unit}`), unit };
+}
+
+function formatRetention(retentionMs: number): string {
+  if (retentionMs === Infinity) return 'forever';
+  const { count, unit } = splitDuration(retentionMs);
+  return `${count}${unit}`;
+}
+
+function describeRetention(retentionMs: number): string {
+  if (retentionMs === Infinity) return 'forever';
+  const { count, unit } = splitDuration(retentionMs);
+  return `for ${formatCount(count, wordByUnit[unit])}`;
+}
+
+function formatCount(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+function describeDue({ events, streams, more }: DueCounts): string {
+  if (events + streams === 0 && !more) return 'nothing is due for deletion now';
+  const counts = `${formatCount(events, 'published event')} and ${formatCount(streams, 'finished stream')}`;
+  return `${more ? 'at least ' : ''}${counts} are due for deletion now`;
+}
+
+async function readSettings(client: Kvorum, keys: LogKeys): Promise<LogSettings> {
+  const entry = await client.get(keys.settingsKey);
+  if (entry !== undefined) return parseLogSettings(entry);
+  throw new NonZeroResultError('keyNotFound', `there is no log below ${keys.prefix}; its first event creates it`);
+}
+
+async function showOrSetRetention(
+  prefix: string,
+  wantedMs: number | undefined,
+  flags: ClientFlags & { readonly dryRun?: boolean },
+): Promise<void> {
+  const keys = new LogKeys(prefix);
+  await withClient(flags, async (client) => {
+    const about = await readSettings(client, keys);
+    const retentionMs = wantedMs ?? retentionMsOf(about);
+    const json = { retentionMs: retentionMs === Infinity ? null : retentionMs };
+    if (wantedMs === undefined && !flags.dryRun) return writeRow(flags, json, [formatRetention(retentionMs)]);
+    checkWithinKeepMs(keys, about, retentionMs);
+    const due = await countDue(client, keys, about, retentionMs);
+    const earlier =
+      retentionMs === retentionMsOf(about) ? '' : ` instead of ${describeRetention(retentionMsOf(about))}`;
+    const effect = `its events ${describeRetention(retentionMs)}${earlier}; ${describeDue(due)}`;
+    if (flags.dryRun)
+      return writeRow(flags, { ...json, dryRun: true, due }, [`dry run: ${prefix} would keep ${effect}`]);
+    printMessage(escapeControls(`${prefix} will keep ${effect}`));
+    if (due.events + due.streams > 0)
+      printMessage(
+        'if that is a mistake, set the right retention, and then run kvorum log untrim while the history lasts',
+      );
+    await writeRetention(client, keys, retentionMs);
+    // The log may have been deleted meanwhile.
+    await readSettings(client, keys);
+    await writeRow(flags, json, [formatRetention(retentionMs)]);
+  });
+}
+
+async function trimLog(prefix: string, flags: ClientFlags): Promise<void> {
+  const keys = new LogKeys(prefix);
+  const remaining = await withClient(flags, async (client) => {
+    await readSettings(client, keys);
+    await trimAll(client, keys);
+    return client.count({ prefix: keys.eventsPrefix });
+  });
+  await writeRow(flags, { remaining }, [`remaining events: ${remaining}`]);
+}
+
+async function untrimLog(prefix: string, flags: ClientFlags & { readonly from: Moment }): Promise<void> {
+  const keys = new LogKeys(prefix);
+  const onReused = (stream: string): Promise<void> =>
+    writeRow(flags, { reusedStream: stream }, [`not restored, because its name is in use again: ${stream}`]);
+  await withClient(flags, async (client) => {
+    await readSettings(client, keys);
+    const from = await findRevision(client, flags.from).catch(throwWithBackupAdvice);
+    const result = await untrim(client, keys, { from, onReused }).catch(throwWithBackupAdvice);
+    const { events, streams, reused } = result;
+    await writeRow(flags, result, [
+      `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
+    ]);
+    const about = await readSettings(client, keys);
+    const due = await countDue(client, keys, about, retentionMsOf(about));
+    if (due.events + due.streams > 0) {
+      const retention = describeRetention(retentionMsOf(about));
+      printMessage(`warning: the log keeps its events ${retention}, so ${describeDue(due)}`);
+    }
+    if (reused > 0) throw new NonZeroResultError('keysKept', `${formatCount(reused, 'stream')} could not be restored`);
+  });
+}
