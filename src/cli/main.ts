@@ -16,6 +16,7 @@ import { escapeLines } from '../base/escapes.js';
 import { suggestForExcessArgument } from './terminal/excess-arguments.js';
 import { UsageError } from './terminal/exit-codes.js';
 import { configureHelpLayout, addCommandHelp } from './terminal/help.js';
+import { warnOfIgnoredOptions } from './terminal/ignored-options.js';
 import { exitOnBrokenPipe } from './terminal/output.js';
 import { redactSecretOption } from './terminal/token.js';
 
@@ -125,6 +126,7 @@ function configureCommand(command: Command): void {
     );
   });
   parseBooleanVariables(command);
+  warnOfIgnoredOptions(command, fullCommandName(command));
   if (takesArguments && command.name() !== 'chaos') return;
   // This command takes no arguments before `--`, so -V cannot be mistaken for a key or a value.
   command.addOption(new Option('-V, --version').hideHelp());

@@ -13,6 +13,7 @@ import { decodePemText, readCertificates } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
+import { printMessage } from './output.js';
 
 /** One cluster's entry, with absolute paths. */
 export interface NamedCluster {
@@ -45,6 +46,19 @@ export function applyNamedCluster(command: Command): void {
   const missing = clusterOptionNames.filter((option) => !stronger.includes(command.getOptionValueSource(option) ?? ''));
   const cluster = loadNamedCluster(name, missing.includes('cert'));
   for (const option of missing) command.setOptionValueWithSource(option, cluster[option], 'config');
+  warnOfOtherEndpoints(command, name, cluster);
+}
+
+/** A flag that overrides a variable is intended. Two flags or two variables that name different nodes may not be. */
+function warnOfOtherEndpoints(command: Command, name: string, cluster: NamedCluster): void {
+  const source = command.getOptionValueSource('endpoints');
+  if (source !== command.getOptionValueSource('clusterName')) return;
+  const endpoints = command.getOptionValue('endpoints') as readonly string[];
+  if (endpoints.every((endpoint) => cluster.endpoints.includes(endpoint))) return;
+  const setting = source === 'cli' ? '--endpoints' : 'KVORUM_ENDPOINTS';
+  printMessage(
+    `warning: connecting to ${endpoints.join(',')} from ${setting}, although the cluster ${name} is at ${cluster.endpoints.join(',')}`,
+  );
 }
 
 /**

@@ -9,6 +9,7 @@ import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
 import { ownOptionsHeading, sharedOptionsHeading } from './help.js';
+import { printMessage } from './output.js';
 import { tokenOptions } from './token.js';
 
 /** Where a cluster of `kvorum dev` with default settings listens. */
@@ -167,7 +168,9 @@ export async function withClient<T>(
 ): Promise<T> {
   const { endpoints, tokenVariable, timeout } = flags;
   const files = tlsOptionsFromFlags(flags);
-  const token = tokenVariable === undefined ? {} : tokenOptions(tokenVariable);
+  const token: ReturnType<typeof tokenOptions> = tokenVariable === undefined ? {} : tokenOptions(tokenVariable);
+  if (token.token !== undefined && process.env[`${tokenVariable}_FILE`] !== undefined)
+    printMessage(`warning: ${tokenVariable}_FILE is ignored, because ${tokenVariable} is set`);
   // A function, so that long-running commands pick up renewed certificate files.
   const tls = files && (() => files);
   const client = await connect({

@@ -1,7 +1,7 @@
 // `kvorum access role`: lists, stores and removes roles.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { AccessGrant, AccessVerb } from '../../../client/index.js';
+import type { AccessGrant, AccessTable, AccessVerb } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
 import { addClientFlags, choiceListParser, type ClientFlags } from '../../terminal/options.js';
@@ -10,6 +10,7 @@ import {
   applyChange,
   addAccessChangeCommand,
   repeatableParser,
+  warnOfLosses,
   withAccessApi,
   type AccessChangeFlags,
 } from './shared.js';
@@ -50,16 +51,30 @@ export function addRoleCommands(access: Command): void {
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
       repeatableParser(choiceListParser<AccessVerb>(['backup', 'operate'])),
     )
-    .action((name: string, flags: PutFlags) => {
-      const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
-      return applyChange(flags, `stored the role ${name}`, (client, options) => client.putRole(definition, options));
-    });
+    .action(putRole);
   addAccessChangeCommand(role, 'remove')
     .description('remove a role, and revoke it from all users that have it')
     .argument('<name>', 'the name of the role')
     .action((name: string, flags: AccessChangeFlags) =>
       applyChange(flags, `removed the role ${name}`, (client, options) => client.removeRole(name, options)),
     );
+}
+
+function putRole(name: string, flags: PutFlags): Promise<void> {
+  const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
+  const listLosses = ({ roles }: AccessTable): string[] => {
+    const { grants = [], verbs = [] } = roles.find((role) => role.name === name) ?? {};
+    const kept = new Set(definition.grants.map(describeGrant));
+    const lostGrants = grants.map(describeGrant).filter((grant) => !kept.has(grant));
+    return [
+      ...lostGrants.map((grant) => `the grant ${grant}`),
+      ...verbs.filter((verb) => flags.verb?.includes(verb) !== true).map((verb) => `the verb ${verb}`),
+    ];
+  };
+  return applyChange(flags, `stored the role ${name}`, async (access, options) => {
+    await warnOfLosses(access, `the role ${name}`, listLosses, 'put replaces all grants and verbs');
+    return access.putRole(definition, options);
+  });
 }
 
 /** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */

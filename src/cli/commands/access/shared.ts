@@ -2,9 +2,15 @@
 // parsing repeatable options.
 
 import type { Command } from 'commander';
-import type { Access, AccessChangeOptions, AccessVersion } from '../../../client/index.js';
+import {
+  KvorumError,
+  type Access,
+  type AccessChangeOptions,
+  type AccessTable,
+  type AccessVersion,
+} from '../../../client/index.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
-import { writeJson, writeLine } from '../../terminal/output.js';
+import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 
 export interface AccessChangeFlags extends ClientFlags {
   readonly ifVersion?: number;
@@ -28,6 +34,21 @@ export async function applyChange(
 ): Promise<void> {
   const { version } = await withAccessApi(flags, (access) => action(access, { ifVersion: flags.ifVersion }));
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
+}
+
+/** Warns of what a `put` is about to remove. `listLosses` gets the current users and roles. */
+export async function warnOfLosses(
+  access: Access,
+  subject: string,
+  listLosses: (table: AccessTable) => readonly string[],
+  advice: string,
+): Promise<void> {
+  const table = await access.table().catch((error: unknown) => {
+    // The change itself then reports the missing right.
+    if (!KvorumError.is(error, 'DENIED')) throw error;
+  });
+  const losses = table ? listLosses(table) : [];
+  if (losses.length > 0) printMessage(`warning: ${subject} loses ${losses.join(', ')}; ${advice}`);
 }
 
 /** A parser for an option that may be given several times. */

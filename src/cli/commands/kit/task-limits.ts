@@ -34,15 +34,24 @@ async function changeLimits(prefix: string, flags: LimitFlags): Promise<void> {
   const { running, starts, perMs, clear } = flags;
   if ((starts === undefined) !== (perMs === undefined)) throw new UsageError('give --starts and --per-ms together');
   const isChange = (clear ?? running ?? starts) !== undefined;
-  await changeAndPrintLimits(prefix, flags, (admin) =>
-    isChange ? admin.limit({ running, starts, perMs }) : undefined,
-  );
+  await changeAndPrintLimits(prefix, flags, async (admin) => {
+    if (!isChange) return;
+    if (clear === undefined) warnOfLostLimit(await admin.limits(), flags);
+    await admin.limit({ running, starts, perMs });
+  });
+}
+
+function warnOfLostLimit({ running, starts, perMs }: QueueLimits, wanted: QueueLimits): void {
+  const warn = (options: string): void =>
+    printMessage(`warning: the limit ${options} is removed, because the given limits replace all earlier ones`);
+  if (running !== undefined && wanted.running === undefined) warn(`--running ${running}`);
+  if (starts !== undefined && wanted.starts === undefined) warn(`--starts ${starts} --per-ms ${perMs}`);
 }
 
 async function changeAndPrintLimits(
   prefix: string,
   flags: ClientFlags,
-  change: (admin: TaskAdmin) => Promise<void> | undefined,
+  change: (admin: TaskAdmin) => Promise<void>,
 ): Promise<void> {
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
