@@ -382,7 +382,8 @@ describe('a log with keepMs', () => {
 
       await kv.delete({ prefix: 'bus/' });
       await shortLivedBus(fast).publish(added(2));
-      await shortLivedBus(kv).publish(added(3));
+      // Only a process whose own clock is right redates the event, and `kv` still trims at the earlier log's pace.
+      await shortLivedBus(cluster.client()).publish(added(3));
       await cluster.waitFor(async () => (await remaining(kv)) === 0, soon);
     }));
 
