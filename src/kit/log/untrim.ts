@@ -2,7 +2,7 @@
 // later events and the followers' cursors stay. The order keeps a running log consistent: a stream comes before the
 // headers that point to it, and before the record that lets a trim delete it again.
 
-import type { Entry, Kvorum, Step, WatchEvent } from '../../client/index.js';
+import type { CompareOptions, Entry, Kvorum, Step, WatchEvent } from '../../client/index.js';
 import {
   parseLogSettings,
   parseStreamVersion,
@@ -54,15 +54,15 @@ export async function untrim(kv: Kvorum, keys: LogKeys, { from, onReused }: Untr
       const entry = await kv.get(key, { revision });
       if (entry === undefined) return;
       const { stream, version = 0 } = tryParseHeader(entry) ?? {};
-      if (stream !== undefined && !(await isSameEvent(kv, keys.streamEventKey(stream, version), entry))) return;
-      if ((await putIfAbsent(kv, entry)) && stream === undefined) result.events++;
+      if (stream !== undefined) await putIfEventExists(kv, entry, keys.streamEventKey(stream, version), entry);
+      else if (await putIfAbsent(kv, entry)) result.events++;
     });
     await forEachDeletion(kv, keys.finishedPrefix, from, to, async (key, revision) => {
       const entry = await kv.get(key, { revision });
       const record = entry && tryParseFinishRecord(entry);
       if (entry === undefined || record === undefined) return;
       const lastKey = keys.streamEventKey(record.stream, record.version);
-      if (await isSameEvent(kv, lastKey, await kv.get(lastKey, { revision }))) await putIfAbsent(kv, entry);
+      await putIfEventExists(kv, entry, lastKey, await kv.get(lastKey, { revision }));
     });
   } finally {
     // Readers and trims would otherwise start after what has been restored so far.
@@ -112,7 +112,7 @@ async function restoreStream(
   const [newest] = await kv.range({ prefix, reverse: true, limit: 1, keysOnly: true }).all();
   if (newest !== undefined) {
     const firstKey = keys.streamEventKey(stream, 1);
-    if (!(await isSameEvent(kv, firstKey, await kv.get(firstKey, { revision })))) return 'reused';
+    if (!isSameEvent(await kv.get(firstKey), await kv.get(firstKey, { revision }))) return 'reused';
   }
   let part: Entry[] = [];
   const commitPart = async (seal: Step): Promise<boolean> => {
@@ -134,14 +134,20 @@ async function restoreStream(
   return (await commitPart({ delete: sealKey })) ? 'restored' : 'reused';
 }
 
-/** Whether `key` now holds the event of which `old` is the record or the header. */
-async function isSameEvent(kv: Kvorum, key: string, old: Entry | undefined): Promise<boolean> {
-  const current = await kv.get(key);
+/** Each argument is an event's record or its header. */
+function isSameEvent(current: Entry | undefined, old: Entry | undefined): current is Entry {
   return current !== undefined && old !== undefined && tryParseHeader(current)?.id === tryParseHeader(old)?.id;
 }
 
-async function putIfAbsent(kv: Kvorum, { key, value }: Entry): Promise<boolean> {
-  return (await kv.txn({ compare: [{ key, exists: false }], success: [{ put: key, value }] })).succeeded;
+/** Restores `entry` only while `eventKey` holds the event `old`, which a running trim may delete again. */
+async function putIfEventExists(kv: Kvorum, entry: Entry, eventKey: string, old: Entry | undefined): Promise<void> {
+  const current = await kv.get(eventKey);
+  if (isSameEvent(current, old))
+    await putIfAbsent(kv, entry, { key: eventKey, createRevision: current.createRevision });
+}
+
+async function putIfAbsent(kv: Kvorum, { key, value }: Entry, ...conditions: CompareOptions[]): Promise<boolean> {
+  return (await kv.txn({ compare: [{ key, exists: false }, ...conditions], success: [{ put: key, value }] })).succeeded;
 }
 
 async function readSettings(
