@@ -31,8 +31,13 @@ test('a repeated option warns if a value is lost, and a mirror refuses two prefi
 });
 
 test('an option without effect warns', async () => {
-  const { stderr } = await run('import --format env --prefix= --etcd-password secret -', {}, 'A=1\n');
+  const { stderr } = await run(
+    'import --format env --prefix= --etcd-password secret -',
+    { KVORUM_GUARD: 'l@1' },
+    'A=1\n',
+  );
   expect(stderr).toMatch(/warning: --prefix is empty.*\nwarning: --etcd-password is ignored without --etcd-user\n/);
+  expect(stderr).toContain('warning: KVORUM_GUARD is ignored');
   const lost = await run(`mirror --source-lost --prefix a/ --to ${node.environment['KVORUM_ENDPOINTS']}`);
   expect(lost.stderr).toMatch(/^warning: --prefix is ignored with --source-lost/);
 });

@@ -53,6 +53,9 @@ const emptyPrefixEffects: Readonly<Record<string, string>> = {
   import: 'it neither selects nor changes any key',
 };
 
+/** The commands that write ordinary keys, but have no `--guard`. */
+const unguardedCommands = ['undo', 'revert', 'import'];
+
 /** `name` is the command's full name, such as `backup save`. */
 export function warnOfIgnoredOptions(command: Command, name: string): void {
   const textsByOption = new Map<Option, string[]>();
@@ -74,6 +77,8 @@ export function warnOfIgnoredOptions(command: Command, name: string): void {
       else if (emptyEffect !== undefined) printMessage(`warning: --prefix is empty, so ${emptyEffect}`);
     }
     textsByOption.clear();
+    if (unguardedCommands.includes(name) && process.env['KVORUM_GUARD'] !== undefined)
+      printMessage(`warning: KVORUM_GUARD is ignored: ${name} also writes after the lock is lost`);
   });
 }
 
