@@ -141,7 +141,8 @@ async function apply(run: RevertRun, plan: Plan, file: PlanFile): Promise<void> 
     });
   } finally {
     progress?.end();
-    if (tally.total < plan.tally.total) printMessage(`stopped after ${tally.total} of ${plan.tally.total} keys`);
+    if (tally.total < plan.tally.total)
+      printMessage(`stopped after ${tally.total} of ${plan.tally.total} keys; its writes began after revision ${from}`);
     if (unverified > 0) {
       printMessage(
         `warning: a compaction during the revert has hidden later deletes; ${unverified} keys were restored although another client may have created and deleted them after revision ${planRevision}`,
@@ -150,7 +151,9 @@ async function apply(run: RevertRun, plan: Plan, file: PlanFile): Promise<void> 
   }
   const { counts } = tally;
   const to = await store.currentRevision(readableKey);
-  const hasWritten = to > from && counts.restore + counts.delete + counts.notRestored > 0;
+  // A write whose response was lost counts as done in the result, so the plan's counts are used.
+  const { restore, delete: deleteCount, notRestored } = plan.tally.counts;
+  const hasWritten = to > from && restore + deleteCount + notRestored > 0;
   const revertCommand = hasWritten ? run.formatCommand({ from, to }) : undefined;
   await printResult(summary, { counts, unverified, revertCommand }, isJson);
   const keptCount = counts.changedLater + counts.leased;
