@@ -29,6 +29,7 @@ import { httpCompatibilityMutants } from './http-compatibility.js';
 import { etcdStateMutants } from './etcd-state.js';
 import { eventLogMutants } from './event-logs.js';
 import { logDeploymentMutants } from './log-deployments.js';
+import { revertMutants } from './revert.js';
 import { fanOutMutants } from './fan-out.js';
 import { http2Mutants } from './http2.js';
 import { heldResponseMutants } from './held-responses.js';
@@ -96,6 +97,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...eventLogMutants,
   ...logDeploymentMutants,
+  ...revertMutants,
   ...principalMutants,
   ...gatewayMutants,
   ...slotMutants,

@@ -93,6 +93,13 @@ describe('a revert', () => {
     }),
   );
 
+  test('keeps a key that is overwritten after its plan, as the only change', () =>
+    withClient(async (kv) => {
+      const { apply } = await plan(kv, await during(kv, () => kv.put('a/1', 'bad')));
+      await kv.put('a/1', 'later');
+      expect([await apply(), await contents(kv)]).toEqual([{ 'a/1': 'changedLater' }, { 'a/1': 'later' }]);
+    }));
+
   test('keeps a key that is created and deleted after its plan, as the only change', () =>
     withClient(async (kv) => {
       await kv.put('a/1', 'old');

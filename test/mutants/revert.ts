@@ -1,0 +1,55 @@
+// Mutants of the rules that keep `kvorum revert` and `kvorum log untrim` from destroying data.
+
+import type { Mutant } from './mutant.js';
+
+const revert = 'test/revert/revert.slow.test.ts';
+
+export const revertMutants: readonly Mutant[] = [
+  {
+    id: 'RV1',
+    name: 'a revert overwrites a write that follows its plan',
+    test: { file: revert, name: 'keeps a key that is overwritten after its plan, as the only change' },
+    edits: [
+      { file: 'revert/apply.ts', find: "relation: '=', number: state.revision", replace: "relation: '>', number: 0" },
+    ],
+  },
+  {
+    id: 'RV2',
+    name: 'a revert restores a key that was created and deleted after its plan',
+    test: { file: revert, name: 'keeps a key that is created and deleted after its plan, as the only change' },
+    edits: [
+      {
+        file: 'revert/apply.ts',
+        find: "{ kind: 'unchanged', of: { start: key, end: nextKey(key) }, since }",
+        replace: "{ kind: 'modRevision', of: key, relation: '=', number: 0 }",
+      },
+    ],
+  },
+  {
+    id: 'RV3',
+    name: 'a revert deletes a held lock',
+    test: { file: revert, name: 'neither deletes nor restores a key with a lease, and keeps the time left of a TTL' },
+    edits: [{ file: 'revert/decision.ts', find: 'state.leaseId !== 0 && !hasTtl', replace: 'false' }],
+  },
+  {
+    id: 'RV4',
+    name: 'a compaction makes a revert forget a later delete',
+    test: { file: revert, name: 'outlasts a compaction, and says which deletes it may have hidden' },
+    edits: [
+      {
+        file: 'revert/apply.ts',
+        find: 'state.revision === 0 && planned.state.revision > options.to',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    id: 'RV5',
+    name: 'untrim restores a stream into a name that is in use again',
+    test: {
+      file: 'test/kit/untrim.slow.test.ts',
+      name: 'untrim brings back what trims deleted, keeps later events, and leaves a log that can be trimmed',
+    },
+    edits: [{ file: 'kit/log/untrim.ts', find: 'if (newest !== undefined) {', replace: 'if (false) {' }],
+  },
+];
