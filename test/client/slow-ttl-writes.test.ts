@@ -33,6 +33,23 @@ test.each([
   expect(grantedMs.map((ms) => Math.round(ms / 1_000))).toEqual(expectedSeconds);
 });
 
+test('a write that arrives after its TTL and its timeout fails with an error that allows a retry', async () => {
+  let nowMs = 0;
+  const engine = { nowMs: () => nowMs, readClocks: () => ({ nowMs }) } as unknown as ClientEngine;
+  const keys = new TtlKeys(engine, {
+    level: { hasTtlLeases: () => Promise.resolve(true), forgetLevel: () => undefined },
+    grant: () => Promise.resolve(1),
+    renew: () => Promise.resolve(),
+    countKeys: () => Promise.resolve(undefined),
+  });
+  const write = { ttlsMs: [1_000], isTransaction: false, timeoutMs: 10_000, signal: undefined };
+  const pausedWrite = keys.write({ ...write, addErrorContext: (error) => error }, () => {
+    nowMs += 20_000;
+    return Promise.reject(new KvorumError('LEASE_NOT_FOUND', ''));
+  });
+  await expect(pausedWrite).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'none', retryable: true });
+});
+
 test('a mirror gives a due key twice the time that its steps take, and keeps later deadlines', async () => {
   let nowMs = 0;
   const durationsMs = [5_000, 10, 10];

@@ -93,7 +93,10 @@ export class TtlKeys {
           const mayNeedEviction = found.length === 0 && attemptCount === 1 && error.code === 'LEASE_LIMIT';
           const unusable = mayNeedEviction ? leases : found;
           for (const lease of unusable) this.#sharedLeases.discard(lease);
-          if (unusable.length === 0 || this.#engine.nowMs() >= untilMs) throw error;
+          if (unusable.length === 0) throw error;
+          if (this.#engine.nowMs() >= untilMs) {
+            throw error.code === 'LEASE_NOT_FOUND' ? timed.addErrorContext(arrivedLateError(timed, error)) : error;
+          }
           if (attemptCount <= retriesMax + leases.length) continue;
           const wasEvicted = error.code === 'LEASE_NOT_FOUND' && unusable.every(({ ttlMs }) => ttlMs > attemptMs);
           throw wasEvicted ? timed.addErrorContext(evictedError(error)) : error;
@@ -194,6 +197,12 @@ function evictedError(cause: KvorumError): KvorumError {
   const message =
     'the cluster or the user is at its limit of leases, so the leases for this ttlMs were evicted before the write arrived; nothing was changed';
   return new KvorumError('LEASE_LIMIT', message, { cause });
+}
+
+/** The caller has no lease of its own to look for, and may simply retry. */
+function arrivedLateError({ timeoutMs }: TtlWrite, cause: KvorumError): KvorumError {
+  const message = `the lease for this ttlMs expired before the write arrived, and ${timeoutMs} ms have passed; nothing was changed`;
+  return new KvorumError('TIMEOUT', message, { details: { timeoutMs }, cause });
 }
 
 function isLeaseRejection(error: unknown): error is KvorumError {
