@@ -128,7 +128,8 @@ const importTable: Readonly<Record<string, DirectoryRule>> = {
   },
   sim: {
     code: ['base', 'backup', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'gateway'],
-    modules: [],
+    // Only `explore` needs these, to give a user's code virtual globals and to read its stack.
+    modules: ['node:async_hooks', 'node:crypto', 'node:module', 'node:timers', 'node:url', 'node:util'],
   },
   chaos: {
     code: ['base', 'raft', 'kv', 'wire', 'storage', 'server', 'client', 'sim', 'mirror', 'local'],
@@ -275,6 +276,8 @@ const timersAllowed: Readonly<Record<string, string>> = {
   'test/e2e/kill-each.js': 'a standalone program that takes its timeout as an option',
   'test/mutants/runner.ts': 'a program of its own, which ends a run that hangs',
   'test/mutants/run.ts': 'a program of its own, which shows how far it is',
+  'test/sim/explore/globals.test.ts': 'timers that run in virtual time',
+  'test/sim/explore/shop.slow.test.ts': 'a fake partner that runs in virtual time',
   'test/storage/node-disk.test.ts': 'the timers of the real platform',
   'test/storage/ordered-store.test.ts': 'a store that takes long to close',
 };

@@ -6,6 +6,19 @@ export type { KvorumClient } from '../client/client.js';
 export { testCluster, type TestCluster } from './testing/test-cluster.js';
 export type { NodeView, SkipOptions, TestClientOptions, TestClusterOptions, WaitOptions } from './testing/types.js';
 
+export { explore } from './explore/explore.js';
+export type {
+  ExploreFault,
+  ExploreOptions,
+  ExploreReplay,
+  ExploreResult,
+  ExploreWorld,
+  FaultKind,
+  Scenario,
+  ServiceCaller,
+  ServiceOptions,
+} from './explore/types.js';
+
 export { planOf, type PlanOptions } from './plan/generate.js';
 export type { Plan } from './plan/plan.js';
 export { readPlan, writePlan } from './plan/file.js';

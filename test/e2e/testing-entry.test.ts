@@ -104,6 +104,19 @@ describe('kvorum/testing', () => {
     expect(stdout.trim().split('\n')).toEqual(expected);
   });
 
+  test('its guide opens with a bug and the story that `explore` tells of it, and the fix passes', async () => {
+    const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
+    const [example = '', fix = ''] = blocksOf(page, 'js');
+    const { stdout } = await run(example);
+    const [story = ''] = blocksOf(page, 'text');
+    const normalize = (text: string) => text.replace(/\([^()]+:(\d+)\)/g, '($1)').replace(/[\s#]+/g, ' ');
+    expect(normalize(Buffer.from(stdout, 'latin1').toString())).toContain(normalize(story).trim());
+    const fixedExample = example.replace(/^const startWallet.*?^}\);\n/ms, () => `${fix}\n`);
+    const fixed = await run(fixedExample.replace('\n  });\n});', '\n  }, { runs: 12 });\n});'));
+    expect(fixed.stderr).toContain('runs passed');
+    expect(fixed.code).toBe(0);
+  });
+
   test('exports what its documentation names', async () => {
     const { stdout, stderr } = await run(`
       import * as testing from 'kvorum/testing';

@@ -11,11 +11,11 @@ import type { Machine } from '../world/machine/machine.js';
 import type { SkipOptions, TestClientOptions, TestClusterOptions } from './types.js';
 
 export const clientsMax = 100;
-const seedMax = 0xffff_ffff;
+export const seedMax = 0xffff_ffff;
 /** Ten years. */
 const skipMsMax = 315_576_000_000;
 
-function checkInteger(value: unknown, name: string, min: number, max: number, fallback: number): number {
+export function checkInteger(value: unknown, name: string, min: number, max: number, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= min && value <= max) return value;
   throw invalidArgumentError(`${name} must be an integer ${min} .. ${max}, not ${describeArgument(value)}`);

@@ -1,0 +1,84 @@
+// A host is a virtual process that runs the user's code: an instance of a service, or the scenario itself. The
+// asynchronous context says which host the running code belongs to, and so whose clock and timers it gets.
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { TimerHandle } from '../../../base/env.js';
+import { Prng, randomUint32 } from '../../../base/prng.js';
+import type { VirtualProcess } from '../../world/machine/process.js';
+import { captureCallSite, type CallSite } from '../requests/call-sites.js';
+
+export interface HostContext {
+  readonly host: Host;
+  /** The user's call that this code works for, if it is a call that sends its requests later. */
+  readonly origin?: CallSite | undefined;
+  /** Within a caller's request, the user's latest call of the kit, whose writes may have no line on their stack. */
+  readonly kitCall?: { site?: CallSite } | undefined;
+}
+
+export const hostContext = new AsyncLocalStorage<HostContext>();
+
+export function currentHost(): Host | undefined {
+  return hostContext.getStore()?.host;
+}
+
+/** The user's line that the running code works for. `isForStory` makes it exact. */
+export function findCallSite(isForStory: boolean): CallSite | undefined {
+  const context = hostContext.getStore();
+  const site = captureCallSite(isForStory);
+  if (isForStory && site?.isThroughKit === true && context?.kitCall !== undefined) context.kitCall.site = site;
+  return site ?? context?.origin ?? context?.kitCall?.site;
+}
+
+export interface HostEvents {
+  /** An exception or a rejection that nothing has handled. */
+  onUncaught(error: unknown): void;
+  /** The user's code has set a timer. */
+  onTimerSet(delayMs: number): void;
+}
+
+export class Host {
+  readonly process: VirtualProcess;
+  readonly events: HostEvents;
+  readonly random: Prng;
+  /** The timers whose number the user's code has taken, and may pass to `clearTimeout`. */
+  readonly timersById = new Map<number, { close(): unknown }>();
+  private readonly context: HostContext = { host: this };
+
+  constructor(process: VirtualProcess, events: HostEvents) {
+    this.process = process;
+    this.events = events;
+    this.random = new Prng(randomUint32(process.entropy));
+  }
+
+  get name(): string {
+    return this.process.name;
+  }
+
+  get isDead(): boolean {
+    return this.process.state === 'dead';
+  }
+
+  /** Runs `callback` now, as this host's code. */
+  run(callback: () => void): void {
+    hostContext.run(this.context, () => {
+      try {
+        callback();
+      } catch (error) {
+        this.events.onUncaught(error);
+      }
+    });
+  }
+
+  /** Runs `callback` in an event of this host, which waits while the host is frozen and is dropped once it is dead. */
+  setTimer(delayMs: number, callback: () => void): TimerHandle {
+    return this.process.timers.set(delayMs, () => this.run(callback));
+  }
+
+  clearTimer(handle: TimerHandle): void {
+    this.process.timers.clear(handle);
+  }
+
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) => this.setTimer(delayMs, resolve));
+  }
+}

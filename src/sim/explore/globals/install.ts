@@ -1,0 +1,82 @@
+// Installs the virtual globals while at least one search runs. Code that belongs to no host, such as the test runner
+// and other tests, still gets the real behaviour from them.
+
+import { syncBuiltinESMExports } from 'node:module';
+import { currentHost, hostContext } from './host.js';
+import { listReplacements, type Replacement, type VirtualFunction } from './replacements.js';
+
+type AnyFunction = (...parameters: unknown[]) => unknown;
+
+const promisifySymbol = Symbol.for('nodejs.util.promisify.custom');
+
+let searchCount = 0;
+let restorers: (() => void)[] = [];
+
+export async function withVirtualGlobals<T>(work: () => Promise<T>): Promise<T> {
+  searchCount++;
+  try {
+    if (searchCount === 1) install();
+    return await work();
+  } finally {
+    searchCount--;
+    if (searchCount === 0) restore();
+  }
+}
+
+function install(): void {
+  for (const replacement of listReplacements()) replaceFunction(replacement);
+  replaceProperty(globalThis, 'Date', virtualDate(Date));
+  // Updates the bindings of modules that have imported these functions by name.
+  syncBuiltinESMExports();
+}
+
+function restore(): void {
+  for (const undo of restorers.reverse()) undo();
+  restorers = [];
+  syncBuiltinESMExports();
+  // Before Node 24, an enabled storage slows every promise.
+  hostContext.disable();
+}
+
+function replaceFunction({ owner, name, call, promisified }: Replacement): void {
+  const real = Reflect.get(owner, name) as AnyFunction;
+  const replacement = Object.assign(dispatchByHost(real, call), real);
+  const realPromisified: unknown = Reflect.get(real, promisifySymbol);
+  if (promisified !== undefined && typeof realPromisified === 'function') {
+    Reflect.set(replacement, promisifySymbol, dispatchByHost(realPromisified as AnyFunction, promisified));
+  }
+  replaceProperty(owner, name, replacement);
+}
+
+function dispatchByHost(real: AnyFunction, virtual: VirtualFunction): AnyFunction {
+  return function (this: unknown, ...parameters) {
+    const host = currentHost();
+    if (host === undefined) return real.apply(this, parameters);
+    return virtual(host, parameters as never, () => real.apply(this, parameters));
+  };
+}
+
+function replaceProperty(owner: object, name: string, value: unknown): void {
+  const original = Object.getOwnPropertyDescriptor(owner, name);
+  Object.defineProperty(owner, name, {
+    value,
+    configurable: true,
+    writable: true,
+    enumerable: original?.enumerable ?? false,
+  });
+  restorers.push(() => {
+    // If other code has replaced it again, that code restores this function, which then only forwards its calls.
+    if (Reflect.get(owner, name) !== value) return;
+    if (original === undefined) Reflect.deleteProperty(owner, name);
+    else Object.defineProperty(owner, name, original);
+  });
+}
+
+/** A proxy creates real dates, so `instanceof` holds for dates from before, during and after the search. */
+function virtualDate(realDate: DateConstructor): DateConstructor {
+  return new Proxy(realDate, {
+    apply: (target) => new target(target.now()).toString(),
+    construct: (target, parameters, newTarget) =>
+      Reflect.construct(target, parameters.length === 0 ? [target.now()] : parameters, newTarget) as object,
+  });
+}

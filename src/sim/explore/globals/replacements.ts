@@ -1,0 +1,142 @@
+// Lists the global functions that a scenario gets in virtual form: clocks, timers and randomness.
+
+import crypto from 'node:crypto';
+import timers from 'node:timers';
+import timerPromises from 'node:timers/promises';
+import { toHex } from '../../../base/bytes.js';
+import type { Host } from './host.js';
+import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
+
+/** Takes the place of a function while a host's code calls it. `callReal` makes the original call. */
+export type VirtualFunction = (host: Host, parameters: never, callReal: () => unknown) => unknown;
+
+export interface Replacement {
+  readonly owner: object;
+  readonly name: string;
+  readonly call: VirtualFunction;
+  /** What `util.promisify` makes of it. */
+  readonly promisified?: VirtualFunction;
+}
+
+type Callback = (...parameters: unknown[]) => void;
+type PromiseParameters = [value?: unknown, options?: object];
+
+const sleepFor = (host: Host, [delayMs, ...rest]: [unknown, ...PromiseParameters]): unknown =>
+  sleep(host, toDelayMs(delayMs), ...rest);
+const sleepOneTick = (host: Host, rest: PromiseParameters): unknown => sleep(host, immediateDelayMs, ...rest);
+
+function startTimer(isRepeating: boolean): VirtualFunction {
+  return (host, [callback, delayMs, ...rest]: [Callback, ...unknown[]], callReal) =>
+    typeof callback === 'function'
+      ? new VirtualTimer(host, toDelayMs(delayMs), isRepeating, callback, rest)
+      : callReal();
+}
+
+function startImmediate(host: Host, [callback, ...rest]: [Callback, ...unknown[]], callReal: () => unknown): unknown {
+  return typeof callback === 'function' ? new VirtualTimer(host, immediateDelayMs, false, callback, rest) : callReal();
+}
+
+function clearTimer(host: Host, [handle]: [unknown], callReal: () => unknown): void {
+  const id = typeof handle === 'object' ? 0 : Number(handle);
+  const timer = handle instanceof VirtualTimer ? handle : host.timersById.get(id);
+  if (timer === undefined) callReal();
+  else timer.close();
+}
+
+function timerReplacements(): Replacement[] {
+  const { scheduler } = timerPromises;
+  return [
+    ...[globalThis, timers].flatMap((owner): Replacement[] => [
+      { owner, name: 'setTimeout', call: startTimer(false), promisified: sleepFor },
+      { owner, name: 'setInterval', call: startTimer(true) },
+      { owner, name: 'setImmediate', call: startImmediate, promisified: sleepOneTick },
+      { owner, name: 'clearTimeout', call: clearTimer },
+      { owner, name: 'clearInterval', call: clearTimer },
+      { owner, name: 'clearImmediate', call: clearTimer },
+    ]),
+    { owner: timerPromises, name: 'setTimeout', call: sleepFor },
+    { owner: timerPromises, name: 'setImmediate', call: sleepOneTick },
+    {
+      owner: timerPromises,
+      name: 'setInterval',
+      call: (host, [delayMs, ...rest]: [unknown, ...PromiseParameters]) => tick(host, toDelayMs(delayMs), ...rest),
+    },
+    {
+      owner: scheduler,
+      name: 'wait',
+      call: (host, [delayMs, options]: [unknown, object?]) => sleep(host, toDelayMs(delayMs), undefined, options),
+    },
+    { owner: scheduler, name: 'yield', call: (host) => sleep(host, immediateDelayMs) },
+    {
+      owner: AbortSignal,
+      name: 'timeout',
+      call: (host, [delayMs]: [number], callReal) =>
+        Number.isInteger(delayMs) && delayMs >= 0 ? timeoutSignal(host, delayMs) : callReal(),
+    },
+  ];
+}
+
+function monotonicNs({ process }: Host): number {
+  return Math.round(process.clock.nowMs() * 1e6);
+}
+
+function hrtime(host: Host, [since = [0, 0]]: [[number, number]?]): [number, number] {
+  const elapsedNs = monotonicNs(host) - since[0] * 1e9 - since[1];
+  return [Math.floor(elapsedNs / 1e9), elapsedNs % 1e9];
+}
+
+function clockReplacements(): Replacement[] {
+  return [
+    { owner: Date, name: 'now', call: (host) => host.process.clock.wallMs() },
+    { owner: performance, name: 'now', call: (host) => host.process.clock.nowMs() },
+    { owner: process.hrtime, name: 'bigint', call: (host) => BigInt(monotonicNs(host)) },
+    { owner: process, name: 'hrtime', call: hrtime },
+  ];
+}
+
+function randomUuid({ random }: Host): string {
+  const digits = toHex(random.bytes(15));
+  const variant = '89ab'.charAt(random.integer(0, 3));
+  return digits.replace(/(.{8})(.{4})(.{3})(.{3})/, `$1-$2-4$3-${variant}$4-`);
+}
+
+/** The real function has checked the arguments and made the array. */
+function overwrite({ random }: Host, _parameters: unknown, callReal: () => unknown): unknown {
+  const view = callReal();
+  if (ArrayBuffer.isView(view)) new Uint8Array(view.buffer).set(random.bytes(view.byteLength), view.byteOffset);
+  return view;
+}
+
+function randomInt({ random }: Host, parameters: [number, number?], callReal: () => unknown): unknown {
+  if (callReal() === undefined) return undefined;
+  const [first, second] = parameters;
+  const [min, end] = second === undefined ? [0, first] : [first, second];
+  return min + Math.floor(random.fraction() * (end - min));
+}
+
+function randomReplacements(): Replacement[] {
+  return [
+    { owner: Math, name: 'random', call: (host) => host.random.fraction() },
+    { owner: crypto, name: 'randomUUID', call: randomUuid },
+    { owner: crypto, name: 'randomBytes', call: overwrite },
+    { owner: crypto, name: 'randomInt', call: randomInt },
+    { owner: crypto.webcrypto, name: 'randomUUID', call: randomUuid },
+    { owner: crypto.webcrypto, name: 'getRandomValues', call: overwrite },
+  ];
+}
+
+/** In Node, an unhandled rejection ends the process. Here it must end the instance, and not the test runner. */
+function emit(host: Host, [event, error]: [string, unknown], callReal: () => unknown): unknown {
+  if (event !== 'unhandledRejection' && event !== 'uncaughtException') return callReal();
+  host.events.onUncaught(error);
+  return true;
+}
+
+export function listReplacements(): Replacement[] {
+  return [
+    ...timerReplacements(),
+    ...clockReplacements(),
+    ...randomReplacements(),
+    { owner: process, name: 'emit', call: emit },
+  ];
+}

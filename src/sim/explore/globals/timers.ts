@@ -1,0 +1,143 @@
+// Node's timer functions in virtual time, for the code of one host.
+
+import type { TimerHandle } from '../../../base/env.js';
+import { timeoutMsMax } from '../../../wire/limits.js';
+import type { Host } from './host.js';
+
+type TimerCallback = (...parameters: unknown[]) => void;
+
+interface TimerOptions {
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** An immediate takes some time, so that a loop of them lets the cluster make progress. */
+export const immediateDelayMs = 0.02;
+
+/** Far above the numbers of real timers. */
+let lastTimerId = 2 ** 40;
+
+/** Stands in for Node's timeout and immediate objects. */
+export class VirtualTimer {
+  readonly #host: Host;
+  readonly #delayMs: number;
+  readonly #callback: () => void;
+  readonly #isRepeating: boolean;
+  #handle: TimerHandle;
+  #id: number | undefined;
+  #isClosed = false;
+  #hasRef = true;
+
+  constructor(host: Host, delayMs: number, isRepeating: boolean, callback: TimerCallback, parameters: unknown[]) {
+    this.#host = host;
+    this.#delayMs = delayMs;
+    this.#callback = () => callback.apply(this, parameters);
+    this.#isRepeating = isRepeating;
+    host.events.onTimerSet(delayMs);
+    this.refresh();
+  }
+
+  refresh(): this {
+    if (this.#isClosed) return this;
+    this.#host.clearTimer(this.#handle);
+    this.#handle = this.#host.setTimer(this.#delayMs, () => {
+      if (this.#isRepeating) this.refresh();
+      this.#callback();
+    });
+    return this;
+  }
+
+  close(): this {
+    this.#isClosed = true;
+    this.#host.clearTimer(this.#handle);
+    if (this.#id !== undefined) this.#host.timersById.delete(this.#id);
+    return this;
+  }
+
+  ref(): this {
+    this.#hasRef = true;
+    return this;
+  }
+
+  unref(): this {
+    this.#hasRef = false;
+    return this;
+  }
+
+  hasRef(): boolean {
+    return this.#hasRef;
+  }
+
+  [Symbol.toPrimitive](): number {
+    this.#id ??= ++lastTimerId;
+    this.#host.timersById.set(this.#id, this);
+    return this.#id;
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+}
+
+/** Node's rule for the delay of a timer. */
+export function toDelayMs(given: unknown): number {
+  const delayMs = Number(given);
+  return delayMs >= 1 && delayMs <= timeoutMsMax ? Math.trunc(delayMs) : 1;
+}
+
+/** The `setTimeout` of node:timers/promises. */
+export function sleep(host: Host, delayMs: number, value?: unknown, { signal }: TimerOptions = {}): Promise<unknown> {
+  if (signal?.aborted === true) return Promise.reject(abortError(signal));
+  return new Promise((resolve, reject) => {
+    const onDue = (): void => {
+      signal?.removeEventListener('abort', onAbort);
+      resolve(value);
+    };
+    const timer = new VirtualTimer(host, delayMs, false, onDue, []);
+    const onAbort = (): void => {
+      timer.close();
+      reject(abortError(signal));
+    };
+    signal?.addEventListener('abort', onAbort, { once: true });
+  });
+}
+
+/** The `setInterval` of node:timers/promises. Like Node's, it remembers the ticks that a slow reader has missed. */
+export async function* tick(
+  host: Host,
+  delayMs: number,
+  value?: unknown,
+  { signal }: TimerOptions = {},
+): AsyncGenerator<unknown> {
+  let unreadCount = 0;
+  let wake = (): void => undefined;
+  const onAbort = (): void => wake();
+  const onDue = (): void => {
+    unreadCount++;
+    wake();
+  };
+  const timer = new VirtualTimer(host, delayMs, true, onDue, []);
+  signal?.addEventListener('abort', onAbort);
+  try {
+    while (signal?.aborted !== true) {
+      if (unreadCount === 0) await new Promise<void>((resolve) => (wake = resolve));
+      for (; unreadCount > 0; unreadCount--) yield value;
+    }
+    throw abortError(signal);
+  } finally {
+    timer.close();
+    signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+export function timeoutSignal(host: Host, delayMs: number): AbortSignal {
+  const controller = new AbortController();
+  const abort = (): void =>
+    controller.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError'));
+  new VirtualTimer(host, toDelayMs(delayMs), false, abort, []).unref();
+  return controller.signal;
+}
+
+function abortError(signal: AbortSignal | undefined): Error {
+  const error = new Error('The operation was aborted', { cause: signal?.reason });
+  return Object.assign(error, { name: 'AbortError', code: 'ABORT_ERR' });
+}

@@ -1,0 +1,39 @@
+// The plan of one run, and the limits that the search and the runs share.
+
+import type { ExploreFault, ExploreReplay, FaultKind } from './types.js';
+
+export type RunPlan = ExploreReplay;
+export type FaultForm = Pick<ExploreFault, 'kind' | 'variant'>;
+
+/** The variants that each kind has besides its usual form. */
+export const variantsByKind: Readonly<Record<FaultKind, readonly ExploreFault['variant'][]>> = {
+  crashAfter: [],
+  crashBefore: [],
+  freeze: ['after'],
+  noResponse: ['brief'],
+  cutOff: ['brief', 'watchers'],
+  compaction: ['watchers', 'ownWatch'],
+  lag: ['otherFollower'],
+  failover: [],
+};
+
+export const faultKinds = Object.keys(variantsByKind) as FaultKind[];
+
+/** Outages outlast every TTL and timeout up to this length. */
+export const outlastedMsMax = 120_000;
+/** The margin covers the 5% by which the TTL of a key is rounded up. */
+export const outageMsMax = 130_000;
+export const faultsPerRunMax = 3;
+
+/** Other faults need only one node, which is several times cheaper to simulate. */
+export function needsFollowers({ kind }: FaultForm): boolean {
+  return kind === 'lag' || kind === 'failover';
+}
+
+export function strikesAfterResult({ kind, variant }: FaultForm): boolean {
+  return kind === 'crashAfter' || variant === 'after';
+}
+
+export function withFault(plan: RunPlan, fault: ExploreFault): RunPlan {
+  return { ...plan, nodes: needsFollowers(fault) ? 3 : plan.nodes, faults: [...plan.faults, fault] };
+}

@@ -1,0 +1,140 @@
+// Puts the keys of locks and of the kit into words. Their prefixes are the user's choice, so they are learned from
+// keys that only the kit writes. The layouts are those of the kit's layout files.
+
+import { asBuffer, type ByteString } from '../../../base/bytes.js';
+import { formatKey, type Step } from './steps.js';
+
+export interface StepName {
+  /** Empty for bookkeeping that the reader need not see. */
+  readonly text: string;
+  /** The same without ids. */
+  readonly kind: string;
+}
+
+type Header = Readonly<Record<string, unknown>>;
+/** `%` stands for the pattern's group, which is an id. */
+type Rule = readonly [pattern: RegExp, verb: string, words: string | ((header: Header) => string)];
+
+const lockWords: Readonly<Record<string, string>> = {
+  'take a lease': 'take a lease for the lock %',
+  lock: 'request the lock %',
+  delete: 'release the lock %',
+  'revoke a lease': 'release the lock %',
+};
+
+const journalWords: Readonly<Record<string, string>> = {
+  begin: 'begins',
+  wait: 'waits in',
+  run: 'finishes',
+  undo: 'has undone',
+  confirm: 'has confirmed',
+};
+
+function describeJournalEntry({ kind, name, step }: Header): string {
+  if (kind === 'decision') return 'saga % records its decision';
+  const stepName = typeof name === 'string' ? `"${name}"` : String(Number(step ?? 0) + 1);
+  return `saga % ${journalWords[String(kind)] ?? 'records'} step ${stepName}`;
+}
+
+function describeRecord({ outcome }: Header): string {
+  return typeof outcome === 'string' && outcome !== 'dead' ? `record % as ${outcome}` : '';
+}
+
+const queueRules: readonly Rule[] = [
+  [/^j\/(.*)\0/s, 'put', describeJournalEntry],
+  [/^t\/(.*)/s, 'put', describeRecord],
+  [/^q\//, 'putStamped', 'queue task %'],
+  [/^kw\//, 'putStamped', 'queue task % behind its ordering key'],
+  [/^run\/(.*)/s, 'put', 'claim task %'],
+  [/^at\/.{12}(.*)/s, 'put', 'delay task %'],
+  [/^dead\/(.*)/s, 'put', 'give up task % as a dead letter'],
+  [/^m\/(.*?)\0.*\/q\//s, 'putStamped', 'send a message to task %'],
+  [/^cancel\/(.*)/s, 'put', 'cancel task %'],
+  [/^cron\/(.*)/s, 'put', 'update schedule %'],
+  [/^w\//, 'put', 'register as a worker'],
+];
+
+const logRules: readonly Rule[] = [
+  [/^e\//, 'putStamped', ({ type, stream }) => (stream === undefined ? `publish event "${String(type)}"` : '')],
+  [/^s\/(.*)\0/s, 'put', ({ type }) => `append event "${String(type)}" to stream %`],
+  [/^c\/(.*)\/cursor$/s, 'put', 'move the cursor of follower %'],
+  [/^about$/, 'put', 'store the settings of the log'],
+];
+
+const queueDirectories =
+  /^((t|q|at|kw|run|dead|x|loc|j|h|m|cancel|abandoned|k|kh|cron|ct|w|overdue)\/|(limits|gate|fence|rescan)$)/;
+const logDirectories = /^([esfc]\/|about$)/;
+
+export class KeyNames {
+  private readonly queuePrefixes = new Set<ByteString>();
+  private readonly logPrefixes = new Set<ByteString>();
+  private readonly lockByKey = new Map<ByteString, ByteString>();
+  private readonly lockByLease = new Map<number | undefined, ByteString>();
+
+  learn({ verb, key, value, leaseId }: Step): void {
+    if (verb === 'lock') {
+      const lock = key.slice(0, key.lastIndexOf('/'));
+      this.lockByKey.set(key, lock);
+      this.lockByLease.set(leaseId, lock);
+    }
+    if (value === undefined) return;
+    const queue = /^(.*)(q\/[0-9a-f]\/|w\/[0-9a-f]{16,}|(x|at|ct)\/0[0-9a-f]{11}.+)$/s.exec(key)?.[1];
+    if (queue !== undefined) this.queuePrefixes.add(queue);
+    const log = /^(.*)(about|e\/)$/s.exec(key)?.[1];
+    if (log === undefined) return;
+    const header = parseHeader(value);
+    if ('floor' in header || ('type' in header && 'timeMs' in header)) this.logPrefixes.add(log);
+  }
+
+  /** Returns `undefined` for a key of the user's own. */
+  name(step: Step): StepName | undefined {
+    const lock = step.key === '' ? this.lockByLease.get(step.leaseId) : this.lockByKey.get(step.key);
+    if (lock !== undefined) return fillIn(lockWords[step.verb] ?? '', lock);
+    if (isRegistration(step)) return fillIn('register under %', step.key.slice(0, -32));
+    return (
+      applyRules(step, this.queuePrefixes, queueDirectories, queueRules) ??
+      applyRules(step, this.logPrefixes, logDirectories, logRules)
+    );
+  }
+}
+
+function isRegistration({ key, value }: Step): boolean {
+  if (!/[0-9a-f]{32}$/.test(key)) return false;
+  const header = parseHeader(value);
+  return 'address' in header && 'ttlMs' in header;
+}
+
+function applyRules(
+  { verb, key, value }: Step,
+  prefixes: ReadonlySet<ByteString>,
+  directories: RegExp,
+  rules: readonly Rule[],
+): StepName | undefined {
+  const prefix = [...prefixes].find((known) => key.startsWith(known) && directories.test(key.slice(known.length)));
+  if (prefix === undefined) return undefined;
+  for (const [pattern, ruleVerb, words] of rules) {
+    const match = verb === ruleVerb ? pattern.exec(key.slice(prefix.length)) : null;
+    if (match === null) continue;
+    const header = parseHeader(value);
+    const template = typeof words === 'string' ? words : words(header);
+    if (template === '') break;
+    const { text, kind } = fillIn(template, match[1] ?? String(header['id'] ?? ''));
+    return { text: `${text} in ${formatKey(prefix)}`, kind: `${kind} in ${formatKey(prefix)}` };
+  }
+  return { text: '', kind: '' };
+}
+
+function fillIn(template: string, id: ByteString): StepName {
+  return { text: template.replace('%', () => formatKey(id)), kind: template.replace('%', '*') };
+}
+
+/** The kit's records start with a line of JSON. */
+function parseHeader(value: Uint8Array | undefined): Header {
+  if (value?.[0] !== '{'.charCodeAt(0)) return {};
+  const end = value.indexOf('\n'.charCodeAt(0));
+  try {
+    return JSON.parse(asBuffer(value.subarray(0, end < 0 ? value.length : end)).toString()) as Header;
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,189 @@
+// The client of a host: the public client on the production engine. The subclass lets the run see each request and
+// decide when it is sent and completed. It changes no request or response.
+
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumClient } from '../../../client/client.js';
+import type { ClientClock } from '../../../client/clock-types.js';
+import { ClientEngine } from '../../../client/engine/engine.js';
+import type { ClientEnv } from '../../../client/engine/env.js';
+import type { PendingRequest } from '../../../client/engine/pending-request.js';
+import type { EngineCallback, EngineRequest } from '../../../client/engine/requests.js';
+import type { StreamHandle, StreamReader, StreamRequest } from '../../../client/engine/streams.js';
+import type { KeySpan } from '../../../kv/commands.js';
+import { decodeWatchFrames, decodeWatchRequest, watchTopic } from '../../../wire/clients/watches.js';
+import { currentHost, findCallSite, hostContext, type Host } from '../globals/host.js';
+import { captureCallSite } from '../requests/call-sites.js';
+import type { Stage } from './stage.js';
+
+/** A request that the engine has not seen yet. */
+export interface Submission {
+  readonly request: EngineRequest;
+  readonly timeoutMs: number;
+  /** Hands the request to the engine. `onResult` must call `complete`, unless the host dies. */
+  send(onResult: EngineCallback): void;
+  complete: EngineCallback;
+}
+
+/** These methods send requests after the user's frames have left the stack. */
+const multiStepMethods = [
+  'put',
+  'update',
+  'increment',
+  'batch',
+  'txn',
+  'transact',
+  'transactWithRevision',
+  'lock',
+  'tryLock',
+  'withLock',
+  'lead',
+] as const;
+
+type Method = (...parameters: unknown[]) => unknown;
+
+export class ExploreEngine extends ClientEngine {
+  /** Called once, when the write is about to leave. */
+  readonly sendHooks = new Map<EngineRequest, () => void>();
+  /** While the host is frozen, what it will do first when it wakes. */
+  heldActions: (() => void)[] | undefined;
+  private readonly stage: Stage;
+  readonly host: Host;
+  private readonly onSubmission: (submission: Submission) => void;
+  private readonly watchedRanges = new Set<readonly KeySpan[]>();
+
+  constructor(stage: Stage, host: Host, env: ClientEnv, onSubmission: (submission: Submission) => void) {
+    super(env, { endpoints: stage.cluster.world.endpoints });
+    this.stage = stage;
+    this.host = host;
+    this.onSubmission = onSubmission;
+  }
+
+  isWatching(key: ByteString): boolean {
+    const covers = ({ start, end }: KeySpan): boolean => key >= start && (end === undefined || key < end);
+    return [...this.watchedRanges].some((ranges) => ranges.some(covers));
+  }
+
+  override submitCancellable(
+    request: EngineRequest,
+    timeoutMs: number,
+    done: EngineCallback,
+    caller?: object,
+  ): Pick<PendingRequest, 'cancel'> {
+    let pending: Pick<PendingRequest, 'cancel'> | undefined;
+    // A lease may be shared, so other callers may depend on its requests.
+    const isOnLease = request.kind === 'write' && request.operation.kind.includes('Lease');
+    const complete = isOnLease ? done : this.bindToCaller(done);
+    const send = (onResult: EngineCallback): void =>
+      this.whenAwake(() => {
+        pending = super.submitCancellable(
+          request,
+          timeoutMs,
+          (result) => this.whenAwake(() => onResult(result)),
+          caller,
+        );
+      });
+    if (!this.host.isDead) this.onSubmission({ request, timeoutMs, send, complete });
+    return { cancel: (cause) => this.whenAwake(() => pending?.cancel(cause)) };
+  }
+
+  override setDeadline(atMs: number, done: (isClosed: boolean) => void): () => void {
+    return super.setDeadline(atMs, this.bindToCaller(done));
+  }
+
+  override openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
+    if (request.topic !== watchTopic) return super.openStream(request, reader);
+    const { ranges } = decodeWatchRequest(request.argument);
+    this.watchedRanges.add(ranges);
+    const stream = super.openStream(request, {
+      data: (payload) =>
+        this.whenAwake(() => {
+          if (this.stage.mode.isForStory) this.recordChanges(payload);
+          reader.data(payload);
+        }),
+      onEnd: (error) => {
+        this.watchedRanges.delete(ranges);
+        this.whenAwake(() => reader.onEnd(error));
+      },
+    });
+    return {
+      nodeId: stream.nodeId,
+      markConsumed: (bytes) => stream.markConsumed(bytes),
+      close: () => {
+        this.watchedRanges.delete(ranges);
+        stream.close();
+      },
+    };
+  }
+
+  protected override onWriteStarted({ request }: PendingRequest): void {
+    this.sendHooks.get(request)?.();
+    this.sendHooks.delete(request);
+  }
+
+  /** A fault can strike in the middle of an event, and the rest of that event must respect it. */
+  whenAwake(action: () => void): void {
+    if (this.host.isDead) return;
+    if (this.heldActions === undefined) action();
+    else this.heldActions.push(action);
+  }
+
+  /** A fake partner may use the scenario's client. The instance that called it must still stop when it crashes or freezes. */
+  private bindToCaller<T>(callback: (value: T) => void): (value: T) => void {
+    const caller = currentHost();
+    if (caller === undefined || caller === this.host) return callback;
+    return (value) => void caller.setTimer(0, () => callback(value));
+  }
+
+  private recordChanges(payload: Uint8Array): void {
+    for (const frame of decodeWatchFrames(payload)) {
+      if (frame.kind === 'resync' && frame.reason === 'compacted') {
+        this.stage.log.add(this.host.name, { type: 'watch', steps: [], isResync: true });
+      }
+      if (frame.kind !== 'changes') continue;
+      const steps = frame.changes.map(({ key, value, version }) =>
+        version === 0 ? { verb: 'delete', key } : { verb: 'put', key, value },
+      );
+      this.stage.log.add(this.host.name, { type: 'watch', steps, isResync: false });
+    }
+  }
+}
+
+/** Reports the timers that the user's code sets on `kv.clock`. Those of the kit are no limits that an outage must outlast. */
+function observeClock(stage: Stage, host: Host, clock: ClientClock): ClientClock {
+  const observe = (delayMs: number): void => {
+    const mayMatter = delayMs >= 1_000 && (delayMs >= 60_000 || stage.durations.isLongestTimer(delayMs));
+    if (mayMatter && captureCallSite(false)?.isThroughKit === false) (currentHost() ?? host).events.onTimerSet(delayMs);
+  };
+  return {
+    ...clock,
+    wallMs: () => {
+      // The kit reads the clock while its caller is still on the stack.
+      if (stage.mode.isForStory && hostContext.getStore()?.kitCall !== undefined) findCallSite(true);
+      return clock.wallMs();
+    },
+    sleep: (delayMs, options) => {
+      observe(delayMs);
+      return clock.sleep(delayMs, options);
+    },
+    setTimer: (delayMs, callback) => {
+      observe(delayMs);
+      return clock.setTimer(delayMs, callback);
+    },
+  };
+}
+
+export function createClient(stage: Stage, engine: ExploreEngine, timeoutMs: number): KvorumClient {
+  const client = new KvorumClient(engine, timeoutMs, (done) => done());
+  Object.defineProperty(client, 'clock', { value: observeClock(stage, engine.host, client.clock) });
+  for (const name of multiStepMethods) {
+    const method = (client[name] as Method).bind(client);
+    const value: Method = (...parameters) => {
+      const context = hostContext.getStore();
+      if (context === undefined) return method(...parameters);
+      const origin = findCallSite(stage.mode.isForStory);
+      return hostContext.run({ ...context, origin }, method, ...parameters);
+    };
+    Object.defineProperty(client, name, { value, configurable: true, writable: true });
+  }
+  return client;
+}

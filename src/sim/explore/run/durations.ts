@@ -1,0 +1,39 @@
+// Collects the TTLs, timeouts and timers that the services use, and derives the length of an outage from them.
+
+import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
+import { outageMsMax, outlastedMsMax } from '../plan.js';
+
+/** The time for the other instances to act after a TTL or a timeout has passed. */
+const reactionMs = 5_000;
+/** The TTL of a key is rounded up by as much as this factor. */
+const ttlRounding = 1.06;
+
+export class Durations {
+  /** The shortest TTL that no outage outlasts. */
+  excessiveTtlMs: number | undefined;
+  private longestLimitMs = defaultCallTimeoutMs;
+  private longestTimerMs = 0;
+
+  /** A timer may be a timeout, or the interval of a loop that notices an expiry only in its next round. */
+  get outageMs(): number {
+    const seconds = Math.ceil((this.longestLimitMs + this.longestTimerMs + reactionMs) / 1_000);
+    return Math.min(seconds * 1_000, outageMsMax);
+  }
+
+  addTtl(ttlMs: number): void {
+    if (ttlMs <= outlastedMsMax * ttlRounding) this.longestLimitMs = Math.max(this.longestLimitMs, ttlMs);
+    else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, ttlMs);
+  }
+
+  addTimeout(timeoutMs: number): void {
+    if (timeoutMs <= outlastedMsMax) this.longestLimitMs = Math.max(this.longestLimitMs, timeoutMs);
+  }
+
+  isLongestTimer(delayMs: number): boolean {
+    return delayMs > this.longestTimerMs && delayMs <= outlastedMsMax;
+  }
+
+  addTimer(delayMs: number): void {
+    if (this.isLongestTimer(delayMs)) this.longestTimerMs = delayMs;
+  }
+}

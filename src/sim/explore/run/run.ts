@@ -1,0 +1,183 @@
+// Runs a scenario once, on a new cluster, with the faults of one plan.
+
+import { KvorumError } from '../../../base/errors.js';
+import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
+import type { KvorumClient } from '../../../client/client.js';
+import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
+import { currentHost, type Host, type HostEvents } from '../globals/host.js';
+import { checkService } from '../options.js';
+import { outageMsMax, type RunPlan } from '../plan.js';
+import type { ExploreFault, ExploreWorld, Scenario, ServiceOptions } from '../types.js';
+import { createClient, ExploreEngine, type Submission } from './client.js';
+import { nextRealTick } from './cluster.js';
+import type { Durations } from './durations.js';
+import type { RunLog } from './events.js';
+import { FaultInjector } from './faults.js';
+import { Interceptor, scenarioName } from './interceptor.js';
+import { Service } from './service.js';
+import { settle } from './settle.js';
+import { Stage, type RunEnd, type RunMode } from './stage.js';
+
+export interface RunOutcome {
+  readonly plan: RunPlan;
+  readonly end: RunEnd;
+  readonly log: RunLog;
+  readonly durations: Durations;
+  readonly firedFaults: readonly ExploreFault[];
+  /** The requests after these belong to the final check. `undefined` if the scenario never settled. */
+  readonly settledRequestCount: number | undefined;
+  readonly uncaughtError: string | undefined;
+}
+
+/** A scenario hangs after this much virtual time, not counting its own long sleeps and its first settles. */
+const hangAfterMs = 600_000;
+const longSleepMsMin = 60_000;
+const extensionMsMax = 7_200_000;
+const extendingSettlesMax = 20;
+/** Ends a loop that hardly lets virtual time pass. */
+const eventsMax = 1_000_000;
+
+/** `onTick` is called often, and may throw to abandon the run. */
+export function runScenario(scenario: Scenario, plan: RunPlan, mode: RunMode, onTick: () => void): Promise<RunOutcome> {
+  return new Run(plan, mode).execute(scenario, onTick);
+}
+
+class Run {
+  private readonly stage: Stage;
+  private readonly director: Host;
+  private readonly kv: KvorumClient;
+  private readonly interceptor: Interceptor;
+  private readonly serviceByName = new Map<string, Service>();
+  private operator: KvorumClient | undefined;
+  private extensionMs = 0;
+  private settleCount = 0;
+
+  constructor(plan: RunPlan, mode: RunMode) {
+    this.stage = new Stage(plan, mode);
+    const { host, kv } = this.createOwnClient(scenarioName, (submission) =>
+      this.interceptor.intercept(undefined, submission),
+    );
+    this.director = host;
+    this.kv = kv;
+    const injector = new FaultInjector(this.stage, host, () => this.getOperator());
+    const listInstances = () => [...this.serviceByName.values()].flatMap(({ instances }) => instances);
+    this.interceptor = new Interceptor(this.stage, injector, listInstances);
+  }
+
+  async execute(scenario: Scenario, onTick: () => void): Promise<RunOutcome> {
+    const { stage } = this;
+    const play = async (): Promise<void> => {
+      await scenario(this.createWorld());
+      stage.end ??= { type: 'passed' };
+    };
+    this.director.setTimer(0, () => void play().catch((error: unknown) => stage.fail(error)));
+    try {
+      while (stage.end === undefined) {
+        this.advance();
+        await nextRealTick();
+        onTick();
+      }
+    } finally {
+      for (const host of stage.hosts) host.process.kill();
+    }
+    const { plan, end, log, durations, firedFaults, settledRequestCount, uncaughtError } = stage;
+    return { plan, end, log, durations, firedFaults, settledRequestCount, uncaughtError };
+  }
+
+  private advance(): void {
+    const { stage } = this;
+    const { cluster } = stage;
+    const limitMs = hangAfterMs + this.extensionMs + stage.firedFaults.length * stage.plan.outageMs;
+    if (cluster.world.scheduler.eventCount > eventsMax) this.hang(`within ${eventsMax} events of the simulation`);
+    else if (!cluster.runUntilHostEvent(limitMs)) this.hang(`within ${Math.floor(limitMs / 60_000)} virtual minutes`);
+  }
+
+  private hang(limit: string): void {
+    const waits = new Set([...this.stage.pendingWaits].map(({ text }) => text));
+    const isStarting = ({ instances }: Service): boolean => instances.every(({ started }) => started === undefined);
+    const unstarted = [...this.serviceByName].filter(([, service]) => isStarting(service)).map(([name]) => name);
+    const parts = [
+      `the scenario did not end ${limit}`,
+      ...(waits.size > 0 ? [`it waits for ${[...waits].join(' and ')}`] : []),
+      ...(unstarted.length > 0 ? [`the start function of ${unstarted.join(' and ')} has not returned`] : []),
+    ];
+    this.stage.end = { type: 'hung', reason: parts.join('; ') };
+  }
+
+  private createWorld(): ExploreWorld {
+    return {
+      kv: this.kv,
+      service: (name, start, options = {}) => {
+        const service = this.addService(name, start, options);
+        return (request) => (this.isOver ? Promise.reject(endedError()) : service.call(request));
+      },
+      settle: () => (this.isOver ? Promise.reject(endedError()) : this.settle()),
+      note: (text) => {
+        const hostName = currentHost()?.name ?? scenarioName;
+        this.stage.log.add(hostName, { type: 'note', text: typeof text === 'string' ? text : describeArgument(text) });
+      },
+    };
+  }
+
+  private get isOver(): boolean {
+    return this.director.isDead;
+  }
+
+  private addService(name: string, start: (kv: KvorumClient) => unknown, options: ServiceOptions): Service {
+    const settings = checkService(name, start, options);
+    if (this.isOver) throw endedError();
+    if (name === scenarioName || this.serviceByName.has(name)) {
+      throw invalidArgumentError(`the name ${name} is taken; give each service its own, or use the option instances`);
+    }
+    const service = new Service(this.stage, {
+      ...settings,
+      name,
+      start,
+      director: this.director,
+      onSubmission: (instance, submission) => this.interceptor.intercept(instance, submission),
+    });
+    this.serviceByName.set(name, service);
+    return service;
+  }
+
+  private async settle(): Promise<void> {
+    const { stage } = this;
+    const wait = { text: 'settle()' };
+    this.settleCount++;
+    if (this.settleCount <= extendingSettlesMax) {
+      this.extend(stage.durations.outageMs + (stage.mode.isPatient ? outageMsMax : 0));
+    }
+    stage.pendingWaits.add(wait);
+    await settle(stage, this.director);
+    stage.pendingWaits.delete(wait);
+  }
+
+  private extend(byMs: number): void {
+    this.extensionMs = Math.min(this.extensionMs + byMs, extensionMsMax);
+  }
+
+  private getOperator(): KvorumClient {
+    this.operator ??= this.createOwnClient('operator', ({ send, complete }) => send(complete)).kv;
+    return this.operator;
+  }
+
+  private createOwnClient(
+    name: string,
+    onSubmission: (submission: Submission) => void,
+  ): { host: Host; kv: KvorumClient } {
+    const { stage } = this;
+    const events: HostEvents = {
+      onUncaught: (error) => stage.fail(error),
+      onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
+    };
+    const { host, env } = stage.cluster.createHost(name, events, () => engine.networkHandler);
+    const engine: ExploreEngine = new ExploreEngine(stage, host, env, onSubmission);
+    stage.hosts.push(host);
+    engine.start();
+    return { host, kv: createClient(stage, engine, defaultCallTimeoutMs) };
+  }
+}
+
+function endedError(): KvorumError {
+  return new KvorumError('CLOSED', 'this world belongs to a run that has ended; keep nothing from one run to the next');
+}

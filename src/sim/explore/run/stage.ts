@@ -1,0 +1,60 @@
+// The state that the parts of one run share.
+
+import type { Host } from '../globals/host.js';
+import type { RunPlan } from '../plan.js';
+import type { ExploreFault } from '../types.js';
+import { Cluster } from './cluster.js';
+import { Durations } from './durations.js';
+import { RunLog } from './events.js';
+
+export interface RunMode {
+  /** Whether source lines must be exact. */
+  readonly isForStory: boolean;
+  /** Whether `settle` waits two minutes longer. */
+  readonly isPatient: boolean;
+}
+
+export type RunEnd =
+  | { readonly type: 'passed' }
+  | { readonly type: 'failed'; readonly error: unknown }
+  | { readonly type: 'hung'; readonly reason: string };
+
+export class Stage {
+  readonly plan: RunPlan;
+  readonly mode: RunMode;
+  readonly cluster: Cluster;
+  readonly log: RunLog;
+  readonly durations = new Durations();
+  readonly firedFaults: ExploreFault[] = [];
+  /** What the scenario waits for, for the message about a hang. */
+  readonly pendingWaits = new Set<{ readonly text: string }>();
+  readonly hosts: Host[] = [];
+  /** When the faults so far will have ended, and the leases of crashed instances expired. */
+  calmAtMs = 0;
+  /** The last write that changed something. */
+  activeAtMs = 0;
+  /** How many requests were recorded when the last `settle` ended. */
+  settledRequestCount: number | undefined;
+  /** The first error with which an instance exited by itself. */
+  uncaughtError: string | undefined;
+  end: RunEnd | undefined;
+
+  constructor(plan: RunPlan, mode: RunMode) {
+    this.plan = plan;
+    this.mode = mode;
+    this.cluster = new Cluster(plan);
+    this.log = new RunLog(() => this.cluster.nowMs);
+  }
+
+  get hasFault(): boolean {
+    return this.firedFaults.length > 0;
+  }
+
+  disturbFor(durationMs: number): void {
+    this.calmAtMs = Math.max(this.calmAtMs, this.cluster.nowMs + durationMs);
+  }
+
+  fail(error: unknown): void {
+    this.end ??= { type: 'failed', error };
+  }
+}

@@ -1,0 +1,172 @@
+// Orders the runs of a search: single faults, then faults during recovery, then a sample of pairs. It keeps plans only,
+// and a bounded number of them.
+
+import { Prng } from '../../../base/prng.js';
+import {
+  faultKinds,
+  faultsPerRunMax,
+  needsFollowers,
+  outageMsMax,
+  withFault,
+  type FaultForm,
+  type RunPlan,
+} from '../plan.js';
+import type { RunOutcome } from '../run/run.js';
+import type { FaultKind } from '../types.js';
+import { listForms } from './fault-forms.js';
+import { chooseOccurrences, groupByKind, KindCatalog, type RequestKind, type Target } from './targets.js';
+
+export interface Trial {
+  readonly plan: RunPlan;
+  /** What the plan's last fault is aimed at. */
+  readonly kind: RequestKind;
+  readonly faultKind: FaultKind;
+}
+
+interface RankedTrial extends Trial {
+  readonly rank: number;
+}
+
+/** How many pairs are derived from one run, and how many are kept. */
+const pairsPerRunMax = 12;
+const samplesMax = 2_000;
+
+export class Agenda {
+  readonly catalog = new KindCatalog();
+  /** How many occurrences of the writes were not chosen for single faults. */
+  skippedOccurrenceCount = 0;
+  /** The trials that every default search runs, in the order of their stages. */
+  private readonly stages = {
+    firstOccurrences: [] as Trial[],
+    laterOccurrences: [] as Trial[],
+    longOutages: [] as Trial[],
+    recovery: [] as Trial[],
+  };
+  /** The best rank comes last. */
+  private samples: RankedTrial[] = [];
+  private isSampleSorted = true;
+  private readonly plannedKinds = new Set<RequestKind>();
+  private readonly random: Prng;
+  private readonly excludedKinds: readonly FaultKind[];
+  private readonly hasWeakReads: boolean;
+
+  constructor(baseline: RunOutcome, excludedKinds: readonly FaultKind[]) {
+    const plan = { ...baseline.plan, outageMs: baseline.durations.outageMs };
+    this.random = new Prng(plan.seed);
+    this.excludedKinds = excludedKinds;
+    this.hasWeakReads = baseline.log.requests.some(
+      ({ request }) =>
+        'consistency' in request && request.consistency.kind !== 'linearizable' && request.revision === 0,
+    );
+    for (const [kind, occurrences] of groupByKind(this.catalog.listTargets(baseline))) {
+      this.plannedKinds.add(kind);
+      this.planSingleFaults(plan, occurrences);
+    }
+    this.stages.firstOccurrences.sort((a, b) => simplicity(b) - simplicity(a));
+    this.stages.laterOccurrences.sort((a, b) => simplicity(b) - simplicity(a));
+  }
+
+  get requiredTrials(): Trial[] {
+    return Object.values(this.stages).flat();
+  }
+
+  get requiredCount(): number {
+    return Object.values(this.stages).reduce((count, trials) => count + trials.length, 0);
+  }
+
+  get sampleCount(): number {
+    return this.samples.length;
+  }
+
+  next(): Trial | undefined {
+    const stage = Object.values(this.stages).find((trials) => trials.length > 0);
+    if (stage !== undefined) return stage.shift();
+    this.sortSamples();
+    return this.samples.pop();
+  }
+
+  /** Plans further faults at the requests that followed the faults of a run that has passed. */
+  learnFrom(trial: Trial, outcome: RunOutcome): void {
+    const { plan, firedFaults } = outcome;
+    if (firedFaults.length < plan.faults.length || plan.faults.length === faultsPerRunMax) return;
+    const later = this.catalog
+      .listTargets(outcome)
+      .filter(({ recorded }) => recorded.firedFaultCount === firedFaults.length);
+    for (const [kind, [first]] of groupByKind(later)) {
+      if (this.plannedKinds.has(kind) || first === undefined) continue;
+      this.plannedKinds.add(kind);
+      this.stages.recovery.push(...this.listTrials(plan, first, true));
+    }
+    if (plan.faults.length === 1 && plan.outageMs < outageMsMax) this.samplePairs(trial, plan, later);
+  }
+
+  private planSingleFaults(plan: RunPlan, occurrences: readonly Target[]): void {
+    const chosen = chooseOccurrences(occurrences);
+    for (const [index, target] of chosen.entries()) {
+      const stage = index === 0 ? this.stages.firstOccurrences : this.stages.laterOccurrences;
+      stage.push(...this.listTrials(plan, target, index === 0));
+    }
+    const [first] = chosen;
+    if (first?.recorded.role !== 'write') return;
+    // A deadline that the service stores in a value is invisible, so one freeze outlasts any that it may have.
+    const isLongFreezeDue = first.hasOwnKey && first.recorded.service !== undefined && plan.outageMs < outageMsMax;
+    if (isLongFreezeDue && !this.excludedKinds.includes('freeze')) {
+      this.stages.longOutages.push(toTrial({ ...plan, outageMs: outageMsMax }, first, { kind: 'freeze' }));
+    }
+    for (const target of occurrences.filter((occurrence) => !chosen.includes(occurrence))) {
+      this.skippedOccurrenceCount++;
+      for (const trial of this.listTrials(plan, target, false)) this.addSample(trial, 1);
+    }
+  }
+
+  private listTrials(plan: RunPlan, target: Target, isFirst: boolean): Trial[] {
+    return listForms(target, { isFirst, hasWeakReads: this.hasWeakReads })
+      .filter(({ kind }) => !this.excludedKinds.includes(kind))
+      .map((form) => toTrial(plan, target, form));
+  }
+
+  /** A second fault matters most in the retry of the work that the first one has interrupted. */
+  private samplePairs(trial: Trial, plan: RunPlan, later: readonly Target[]): void {
+    const candidates = [...groupByKind(later).values()].flatMap(([target], position) => {
+      if (target === undefined) return [];
+      const closeness = (target.kind === trial.kind ? 2 : 1) / (1 + position / 4);
+      const weight = closeness * (target.hasOwnKey && target.recorded.role === 'write' ? 1 : 0.3);
+      return this.listTrials(plan, target, false).map((pair) => {
+        const isCostly = pair.plan.faults.some(needsFollowers);
+        return this.rank(pair, isCostly ? weight / 5 : weight);
+      });
+    });
+    candidates.sort((a, b) => b.rank - a.rank);
+    for (const candidate of candidates.slice(0, pairsPerRunMax)) this.keep(candidate);
+  }
+
+  /** The highest ranks are a weighted random sample (Efraimidis and Spirakis). */
+  private rank(trial: Trial, weight: number): RankedTrial {
+    return { ...trial, rank: this.random.fraction() ** (1 / weight) };
+  }
+
+  private addSample(trial: Trial, weight: number): void {
+    this.keep(this.rank(trial, weight));
+  }
+
+  private keep(trial: RankedTrial): void {
+    this.samples.push(trial);
+    this.isSampleSorted = false;
+    if (this.samples.length >= 2 * samplesMax) this.sortSamples();
+  }
+
+  private sortSamples(): void {
+    if (this.isSampleSorted) return;
+    this.samples = this.samples.sort((a, b) => a.rank - b.rank).slice(-samplesMax);
+    this.isSampleSorted = true;
+  }
+}
+
+/** The usual forms of the first kinds of fault find the most bugs, and their stories are the easiest to read. */
+function simplicity({ faultKind, plan }: Trial): number {
+  return -2 * faultKinds.indexOf(faultKind) - (plan.faults[0]?.variant === undefined ? 0 : 1);
+}
+
+function toTrial(plan: RunPlan, { kind, recorded }: Target, form: FaultForm): Trial {
+  return { plan: withFault(plan, { ...form, at: recorded.address, nth: recorded.nth }), kind, faultKind: form.kind };
+}

@@ -1,0 +1,89 @@
+// Keeps track of what a search has tried, and says what it has not.
+
+import { faultKinds, outageMsMax } from '../plan.js';
+import { countOf } from '../report/failures.js';
+import type { RunOutcome } from '../run/run.js';
+import type { ExploreResult, FaultKind } from '../types.js';
+import type { Agenda, Trial } from './agenda.js';
+import { kindsMax, type RequestKind } from './targets.js';
+
+const examplesMax = 3;
+
+export class Coverage {
+  /** The baseline counts as one run. */
+  runCount = 1;
+  private combinationCount = 0;
+  /** For each planned fault, whether it has fired at that kind of request. */
+  private readonly hasFiredByKind = new Map<RequestKind, Map<FaultKind, boolean>>();
+  private readonly outageMs: number;
+  private excessiveTtlMs: number | undefined;
+  private uncaughtError: string | undefined;
+  private readonly isLogTruncated: boolean;
+
+  constructor({ durations, log }: RunOutcome) {
+    this.outageMs = durations.outageMs;
+    this.excessiveTtlMs = durations.excessiveTtlMs;
+    this.isLogTruncated = log.isTruncated;
+  }
+
+  add({ kind, faultKind }: Trial, { plan, firedFaults, durations, uncaughtError }: RunOutcome): void {
+    const hasFired = this.hasFiredByKind.get(kind) ?? new Map<FaultKind, boolean>();
+    hasFired.set(faultKind, hasFired.get(faultKind) === true || firedFaults.length === plan.faults.length);
+    this.hasFiredByKind.set(kind, hasFired);
+    this.runCount++;
+    if (firedFaults.length > 1) this.combinationCount++;
+    this.excessiveTtlMs ??= durations.excessiveTtlMs;
+    this.uncaughtError ??= uncaughtError;
+  }
+
+  toResult(agenda: Agenda, excludedKinds: readonly FaultKind[]): ExploreResult {
+    const tried = [...this.hasFiredByKind]
+      .map(([{ label, isRecovery }, hasFired]) => {
+        return { request: label, faults: faultKinds.filter((kind) => hasFired.get(kind) === true), isRecovery };
+      })
+      .filter(({ faults }) => faults.length > 0);
+    const untried = this.listUntried(agenda, excludedKinds);
+    const firedKinds = faultKinds.filter((kind) => tried.some(({ faults }) => faults.includes(kind)));
+    const recoveryCount = tried.filter(({ isRecovery }) => isRecovery).length;
+    const lines = [
+      `explore: ${countOf(this.runCount, 'run')} passed, ${this.combinationCount} of them with several faults.`,
+      `  Tried: ${firedKinds.join(', ') || 'no fault'} at ${countOf(tried.length, 'kind')} of request, ` +
+        `${recoveryCount} of them only during recovery. Outages lasted ${this.outageMs / 1_000} s.`,
+      ...untried.map((text) => `  Not tried: ${text}`),
+      ...(this.uncaughtError === undefined
+        ? []
+        : [`  An unhandled error made an instance restart: ${this.uncaughtError}`]),
+    ];
+    const { runCount: runs, combinationCount: combinations, outageMs } = this;
+    return { runs, combinations, outageMs, tried, untried, summary: lines.join('\n') };
+  }
+
+  private listUntried(agenda: Agenda, excludedKinds: readonly FaultKind[]): string[] {
+    const unrun = agenda.requiredTrials.map(({ kind, faultKind }) => `${faultKind} at "${kind.label}"`);
+    const unfired = [...this.hasFiredByKind].flatMap(([{ label }, hasFired]) =>
+      [...hasFired].filter(([, isFired]) => !isFired).map(([faultKind]) => `${faultKind} at "${label}"`),
+    );
+    const { excessiveTtlMs } = this;
+    const sentences = [
+      excludedKinds.length > 0 && `${excludedKinds.join(', ')}, which the option exclude names.`,
+      unrun.length > 0 && `${countOf(unrun.length, 'planned run')} beyond the option runs: ${listExamples(unrun)}.`,
+      unfired.length > 0 &&
+        `${countOf(unfired.length, 'fault')} whose request did not recur: ${listExamples(unfired)}.`,
+      agenda.skippedOccurrenceCount > 0 &&
+        `every fault at ${countOf(agenda.skippedOccurrenceCount, 'further occurrence')} of those writes.`,
+      agenda.sampleCount > 0
+        ? 'most pairs of faults. A higher value of runs tries more.'
+        : 'other combinations of faults.',
+      excessiveTtlMs !== undefined &&
+        `outages over ${outageMsMax / 1_000} s, although a TTL of ${Math.round(excessiveTtlMs / 1_000)} s is in use.`,
+      agenda.catalog.isFull && `the kinds of request after the first ${kindsMax}.`,
+      this.isLogTruncated && 'the requests at the end of the scenario, which makes too many; shorten it.',
+    ];
+    return sentences.filter((sentence) => sentence !== false);
+  }
+}
+
+function listExamples(texts: readonly string[]): string {
+  const distinct = [...new Set(texts)];
+  return distinct.slice(0, examplesMax).join(', ') + (distinct.length > examplesMax ? ' and others' : '');
+}

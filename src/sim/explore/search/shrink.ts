@@ -1,0 +1,62 @@
+// Shrinks a failing plan to the fewest and mildest faults that fail the same assertion.
+
+import { needsFollowers, type FaultForm, type RunPlan } from '../plan.js';
+import { failureSignature } from '../report/failures.js';
+import type { RunOutcome } from '../run/run.js';
+import type { ExploreFault, FaultKind } from '../types.js';
+import type { Runner } from './runner.js';
+
+export interface ShrinkLimits {
+  readonly usualOutageMs: number;
+  readonly excludedKinds: readonly FaultKind[];
+}
+
+/** Without an earlier fault, a request may occur less often. This many earlier occurrences are tried. */
+const earlierOccurrencesMax = 2;
+
+export async function shrink(runner: Runner, failed: RunOutcome, limits: ShrinkLimits): Promise<RunPlan> {
+  const signature = failureSignature(failed);
+  let plan: RunPlan = { ...failed.plan, faults: failed.firedFaults };
+  for (let hasShrunk = true; hasShrunk;) {
+    hasShrunk = false;
+    for (const candidate of listSmallerPlans(plan, limits)) {
+      const outcome = await runner.run(candidate);
+      if (failureSignature(outcome) !== signature) continue;
+      plan = { ...candidate, faults: outcome.firedFaults };
+      hasShrunk = true;
+      break;
+    }
+  }
+  return plan;
+}
+
+function* listSmallerPlans(plan: RunPlan, { usualOutageMs, excludedKinds }: ShrinkLimits): Generator<RunPlan> {
+  const { faults } = plan;
+  for (const dropped of faults) {
+    const rest = faults.filter((fault) => fault !== dropped);
+    yield { ...plan, faults: rest };
+    const last = rest.at(-1);
+    if (last === undefined || dropped === faults.at(-1)) continue;
+    for (let nth = last.nth - 1; nth >= Math.max(1, last.nth - earlierOccurrencesMax); nth--) {
+      yield { ...plan, faults: [...rest.slice(0, -1), { ...last, nth }] };
+    }
+  }
+  for (const [index, fault] of faults.entries()) {
+    for (const form of listMilderForms(fault).filter(({ kind }) => !excludedKinds.includes(kind))) {
+      yield { ...plan, faults: faults.with(index, { ...form, at: fault.at, nth: fault.nth }) };
+    }
+  }
+  if (plan.outageMs > usualOutageMs) yield { ...plan, outageMs: usualOutageMs };
+  if (plan.nodes > 1 && !faults.some(needsFollowers)) yield { ...plan, nodes: 1 };
+}
+
+/** A fault with several effects would otherwise be explained by the wrong one. */
+function listMilderForms({ kind, variant }: ExploreFault): FaultForm[] {
+  if (kind === 'compaction') {
+    if (variant === 'watchers') return [{ kind: 'cutOff', variant }];
+    return [{ kind: variant === 'ownWatch' ? 'noResponse' : 'crashBefore' }];
+  }
+  if (kind === 'noResponse' && variant === undefined) return [{ kind, variant: 'brief' }, { kind: 'cutOff' }];
+  if (kind === 'noResponse') return [{ kind: 'cutOff', variant: 'brief' }];
+  return kind === 'cutOff' && variant === undefined ? [{ kind, variant: 'brief' }] : [];
+}

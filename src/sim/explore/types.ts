@@ -1,0 +1,158 @@
+// The public types of `explore`. They are kept apart so that users' compilers do not load the server's declarations.
+
+import type { KvorumClient } from '../../client/client.js';
+
+/**
+ * A kind of fault that `explore` injects at a request.
+ *
+ * - `crashBefore`, `crashAfter`: the instance dies before the write is sent, or before it gets the result.
+ * - `freeze`: the instance is paused, and then goes on.
+ * - `noResponse`: the write reaches the cluster, but no response comes back.
+ * - `cutOff`: the instance cannot reach the cluster.
+ * - `lag`: a follower falls behind, with the watches and weak reads that it serves.
+ * - `compaction`: the history is compacted while an instance is down or cut off.
+ * - `failover`: the leading node loses power.
+ */
+export type FaultKind =
+  'crashBefore' | 'crashAfter' | 'freeze' | 'noResponse' | 'cutOff' | 'lag' | 'compaction' | 'failover';
+
+/** One fault of a run. */
+export interface ExploreFault {
+  readonly kind: FaultKind;
+  /** The service and its request, with `*` for ids. */
+  readonly at: string;
+  /** Which of the requests that match `at` it hits, from 1. */
+  readonly nth: number;
+  /** The form of the fault, if it is not the usual one. */
+  readonly variant?: 'brief' | 'after' | 'watchers' | 'ownWatch' | 'otherFollower';
+}
+
+/** Everything that determines one run. Copy it from the error of `explore`. */
+export interface ExploreReplay {
+  readonly seed: number;
+  readonly nodes: number;
+  /** How long a freeze or a network fault lasts, in virtual milliseconds. */
+  readonly outageMs: number;
+  readonly faults: readonly ExploreFault[];
+}
+
+/** Options of `explore`. */
+export interface ExploreOptions {
+  /**
+   * The most runs that the search may take, 1 .. 100,000. By default, it takes as many as the single faults and the faults
+   * during recovery need, and at least 100 more for pairs.
+   */
+  readonly runs?: number | undefined;
+  /** An integer 0 .. 2^32-1 that determines delays, random ids and the choice of pairs. Default 1. */
+  readonly seed?: number | undefined;
+  /** The kinds of fault to leave out. */
+  readonly exclude?: readonly FaultKind[] | undefined;
+  /** Repeats one run instead of searching. `runs`, `seed` and `exclude` then have no effect. */
+  readonly replay?: ExploreReplay | undefined;
+  /** Ends the search, which then rejects with ABORTED. */
+  readonly signal?: AbortSignal | undefined;
+  /** Receives a line of progress every five seconds, and the summary of a pass. By default they go to stderr. */
+  readonly log?: ((text: string) => void) | undefined;
+}
+
+/** What a search that has passed did and did not try. */
+export interface ExploreResult {
+  /** The number of runs, including those without faults. */
+  readonly runs: number;
+  /** The number of runs in which more than one fault fired. */
+  readonly combinations: number;
+  /** The usual length of an outage, which was derived from the TTLs and timeouts in use. */
+  readonly outageMs: number;
+  /** Each kind of request, with the faults that fired at it. */
+  readonly tried: readonly {
+    readonly request: string;
+    readonly faults: readonly FaultKind[];
+    /** Whether the request occurs only after another fault. */
+    readonly isRecovery: boolean;
+  }[];
+  /** What was left out, in sentences. */
+  readonly untried: readonly string[];
+  /** The text that `log` has received. */
+  readonly summary: string;
+}
+
+/** Options of a service in a scenario. */
+export interface ServiceOptions {
+  /** How many instances run at a time, 1 .. 10. Default 2. */
+  readonly instances?: number | undefined;
+  /** The default timeout of the instances' clients, as in `connect`. Default 10,000. */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * Whether the caller retries after this error. A crashed instance gives UNAVAILABLE and a silent one TIMEOUT, both with
+   * the outcome `unknown`. By default, the caller retries kvorum's retryable errors and, once a fault has fired, every
+   * error. It gives up two minutes after the last fault. A failed assertion is never retried.
+   */
+  readonly retry?: ((error: unknown) => boolean) | undefined;
+}
+
+/**
+ * Runs `request` in one instance of a service, as a load balancer would: the instances take turns, and a request that
+ * fails is retried. Each attempt takes 100 ms to arrive.
+ */
+export type ServiceCaller<Service> = <Result>(
+  request: (service: Service) => Result | PromiseLike<Result>,
+) => Promise<Result>;
+
+/** What a scenario works with. Each run has a new one, with an empty cluster. */
+export interface ExploreWorld {
+  /** The scenario's own client, for its setup and its assertions. It never crashes, and is never cut off. */
+  readonly kv: KvorumClient;
+  /**
+   * Starts the instances of a service, and returns their caller. `start` runs once for each instance, with that instance's
+   * client, and again after each crash. `name` has 1 to 40 letters, digits, `.`, `_` or `-`.
+   *
+   * @example
+   * ```ts
+   * import { explore } from 'kvorum/testing';
+   *
+   * await explore(async (world) => {
+   *   const call = world.service('users', (kv) => ({ save: (name: string) => kv.put(`users/${name}`, '') }));
+   *   await call((users) => users.save('ada'));
+   * });
+   * ```
+   */
+  service<Service>(
+    name: string,
+    start: (kv: KvorumClient) => Service | PromiseLike<Service>,
+    options?: ServiceOptions,
+  ): ServiceCaller<Service>;
+  /**
+   * Waits until all faults have ended, the leases of dead instances have expired, and background work is done. No fault
+   * is injected after the scenario's last `settle`.
+   *
+   * @example
+   * ```ts
+   * import { explore } from 'kvorum/testing';
+   *
+   * await explore(async (world) => {
+   *   world.service('worker', (kv) => kv.put('started', ''));
+   *   await world.settle();
+   *   if ((await world.kv.get('started')) === undefined) throw new Error('no worker has started');
+   * });
+   * ```
+   */
+  settle(): Promise<void>;
+  /**
+   * Adds a line to the story of a failure, such as a call to a fake partner.
+   *
+   * @example
+   * ```ts
+   * import { explore } from 'kvorum/testing';
+   *
+   * await explore(async (world) => {
+   *   const charge = (order: string) => world.note(`the bank charges ${order}`);
+   *   world.service('shop', (kv) => kv.put('orders/1', 'new').then(() => charge('1')));
+   *   await world.settle();
+   * });
+   * ```
+   */
+  note(text: string): void;
+}
+
+/** Starts services, drives them and asserts. It runs many times, so it must create all of its state itself. */
+export type Scenario = (world: ExploreWorld) => unknown;

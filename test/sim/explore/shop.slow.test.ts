@@ -1,0 +1,63 @@
+// Runs the shop's order service, with its checkout saga, against fake partners.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect, test, vi } from 'vitest';
+import type { Kvorum } from '../../../src/client/index.js';
+import { Fatal } from '../../../src/kit/index.js';
+import type { ExploreWorld } from '../../../src/sim/index.js';
+import { iterations } from '../../iterations.js';
+import { search } from './searches.js';
+
+type Partner = (method: string, input: { readonly id: string }) => Promise<unknown>;
+
+interface OrderService {
+  place(order: object): Promise<unknown>;
+  status(order: string): Promise<{ readonly state: string }>;
+}
+
+const partners = vi.hoisted(() => new Map<string, Partner>());
+vi.mock('kvorum/kit', () => import('../../../src/kit/index.js'));
+vi.mock('../../../examples/shop/services/rpc.js', () => ({
+  createRpcClient: (_kv: Kvorum, name: string) => partners.get(name),
+}));
+vi.mock('../../../examples/shop/services/outside.js', () => ({ callOutside: () => undefined }));
+
+/** Keeps one row for each step, like the real participants. */
+function addParticipant(world: ExploreWorld, name: string): Map<string, string> {
+  const stateByStep = new Map<string, string>();
+  partners.set(name, async (method, { id }) => {
+    if (method === 'forget') return undefined;
+    const state = stateByStep.get(id);
+    world.note(`${name}: ${method} ${id}`);
+    if (method === 'hold' && state === 'release') throw new Fatal('the hold was already released');
+    if (method === 'confirm') expect(state).toMatch(/hold|confirm/);
+    if (method === 'release') expect(state).not.toBe('confirm');
+    if (method !== 'hold' || state === undefined) stateByStep.set(id, method);
+    await sleep(20);
+    return 100;
+  });
+  return stateByStep;
+}
+
+test('the checkout either completes, or undoes all of its steps', async () => {
+  const modulePath = '../../../examples/shop/services/order.js';
+  const { start } = (await import(modulePath)) as { start(kv: Kvorum, supervise: unknown): Promise<OrderService> };
+  const supervise = (running: { on(name: 'error', listener: () => void): unknown }) =>
+    running.on('error', () => undefined);
+  const { tried } = await search(
+    async (world) => {
+      const participants = [addParticipant(world, 'inventory'), addParticipant(world, 'payment')];
+      partners.set('user', async (_method, user) => ({ country: String(user) === 'penguin' ? 'AQ' : 'NO' }));
+      const call = world.service('order', (kv) => start(kv, supervise));
+      const orders = ['ada', 'penguin'].map((user) => ({ order: `${Date.now()}-${user}`, user, sku: 'tea', count: 1 }));
+      for (const order of orders) await call((service) => service.place(order));
+      await world.settle();
+      const statuses = await Promise.all(orders.map(({ order }) => call((service) => service.status(order))));
+      expect(statuses.map(({ state }) => state)).toEqual(['completed', 'rejected']);
+      for (const rows of participants) expect([...rows.values()].sort()).toEqual(['confirm', 'release']);
+    },
+    { runs: iterations(1_000, 10) },
+  );
+
+  expect(tried.map(({ request }) => request).join()).toContain('saga * begins step "address"');
+});
