@@ -3,7 +3,8 @@
 import tseslint from 'typescript-eslint';
 
 export default tseslint.config(
-  { ignores: ['dist/**', 'node_modules/**', 'coverage/**'] },
+  // The example's types come from the build, so its JavaScript twin is linted instead.
+  { ignores: ['dist/**', 'node_modules/**', 'coverage/**', 'examples/opentelemetry/instrumentation.ts'] },
   {
     files: ['**/*.{ts,tsx,js,mjs,cjs}'],
     extends: [tseslint.configs.recommended],

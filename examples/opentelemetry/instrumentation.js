@@ -1,5 +1,5 @@
 // Turns the requests, events and tasks of this process into OpenTelemetry spans. Copy this file into a service, and
-// call `instrumentKvorum` once at startup.
+// call `instrumentKvorum` once at startup. `instrumentation.js` and `instrumentation.ts` differ only in their types.
 
 import { tracingChannel } from 'node:diagnostics_channel';
 import { context, createTraceState, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
@@ -34,7 +34,7 @@ function startKitSpan(tracer, { kind, prefix, id, name, attempt, parent, links =
     'kvorum.attempt': attempt,
   };
   const options = {
-    kind: messaging?.spanKind,
+    kind: messaging?.spanKind ?? SpanKind.INTERNAL,
     attributes,
     links: links.map((link) => ({ context: toSpanContext(link) })),
   };
@@ -47,12 +47,26 @@ function startKitSpan(tracer, { kind, prefix, id, name, attempt, parent, links =
     run: (fn) => context.with(trace.setSpan(parentContext, span), fn),
     end(failure) {
       if (failure !== undefined) {
-        span.setAttribute('error.type', String(failure.error?.code ?? failure.error?.name ?? '_OTHER'));
+        span.setAttributes({ 'error.type': typeOf(failure.error), 'kvorum.reason': reasonOf(failure.error) });
         span.setStatus({ code: SpanStatusCode.ERROR });
       }
       span.end();
     },
   };
+}
+
+/** Spans leave out the message of an error, because it can contain keys and values. */
+function typeOf(error) {
+  if (typeof error !== 'object' || error === null) return '_OTHER';
+  if ('code' in error && (typeof error.code === 'string' || typeof error.code === 'number')) return String(error.code);
+  return error instanceof Error ? error.name : '_OTHER';
+}
+
+/** A fixed word, such as `duplicate` or `contention`, that tells the causes of one code apart. */
+function reasonOf(error) {
+  const isKvorumError = error instanceof Error && 'outcome' in error && 'details' in error;
+  const reason = isKvorumError ? Reflect.get(Object(error.details), 'reason') : undefined;
+  return typeof reason === 'string' && /^\w+$/.test(reason) ? reason : undefined;
 }
 
 function toContext(parent) {
@@ -62,12 +76,12 @@ function toContext(parent) {
 
 /** The kit has validated the fields. They are converted here because the service's propagator may not be the W3C one. */
 function toSpanContext({ traceparent, tracestate }) {
-  const [, traceId, spanId, flags] = traceparent.split('-');
+  const [, traceId = '', spanId = '', flags = ''] = traceparent.split('-');
   return {
     traceId,
     spanId,
     traceFlags: parseInt(flags, 16),
-    traceState: tracestate && createTraceState(tracestate),
+    ...(tracestate ? { traceState: createTraceState(tracestate) } : {}),
     isRemote: true,
   };
 }
@@ -86,12 +100,19 @@ function traceRequests(tracer, background) {
       spans.set(request, tracer.startSpan(`kvorum ${request.operation}`, { kind: SpanKind.CLIENT, attributes }));
     },
     error(request) {
+      if (request.error === undefined) return;
       const { code, outcome } = request.error;
       const span = spans.get(request);
-      span?.setAttributes({ 'db.response.status_code': code, 'kvorum.outcome': outcome });
+      span?.setAttributes({
+        'db.response.status_code': code,
+        'kvorum.outcome': outcome,
+        'kvorum.reason': reasonOf(request.error),
+      });
       // A failed condition is a normal result of compare-and-swap.
       if (code !== 'CONFLICT') span?.setAttribute('error.type', code).setStatus({ code: SpanStatusCode.ERROR });
     },
+    end() {},
+    asyncStart() {},
     asyncEnd(request) {
       const span = spans.get(request);
       const revision = request.result?.revision;

@@ -4,7 +4,7 @@ import { context, SpanKind, SpanStatusCode } from '@opentelemetry/api';
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { z } from 'zod';
-import type { Kvorum } from '../../src/client/index.js';
+import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { parseTraceContext } from '../../src/kit/common/trace-context.js';
 import { Fatal, log, setTracer, task } from '../../src/kit/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
@@ -111,6 +111,17 @@ test('a compensation, a repeated start and the retry of a dead letter stay in th
   await cluster.waitFor(() => spans(/^process/).length === 2);
   expect(traceIdsOf(/^(step|undo)/)).toEqual([traceId, traceId, traceId]);
   expect(spans(/^process/).map(({ attributes }) => attributes['error.type'])).toEqual(['Fatal', undefined]);
+});
+
+test("a failed span has the error's code and reason, but not its message", async () => {
+  const queue = queueOf(kv, 'failing/');
+  const error = new KvorumError('CONFLICT', 'ada@example.com is taken', { details: { reason: 'duplicate' } });
+  queue.work(() => Promise.reject(error)).on('error', ignore);
+  await request(() => queue.start(1));
+  await cluster.waitFor(() => spans(/^process/).length > 0);
+  const { attributes, status, events } = spans(/^process/)[0];
+  expect(attributes).toMatchObject({ 'error.type': 'CONFLICT', 'kvorum.reason': 'duplicate' });
+  expect(JSON.stringify([attributes, status, events])).not.toContain('ada@');
 });
 
 test('a rebuild and a batch link to the traces of their events', async () => {
