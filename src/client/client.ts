@@ -20,6 +20,7 @@ import type { ClientClock } from './clock-types.js';
 import { createClientClock } from './clock.js';
 import { createValueFormat } from './collections/arguments.js';
 import { CollectionClient } from './collections/collection.js';
+import { WriteQueues } from './collections/indexes/write-queues.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import { deleteInParts } from './delete-in-parts.js';
@@ -126,6 +127,7 @@ export class KvorumClient implements Kvorum {
   readonly #timeoutMs: number;
   readonly #requester: Requester;
   readonly #updateRunner: UpdateRunner;
+  readonly #indexedWriteQueues: WriteQueues;
   readonly #leases: Leases;
   readonly #ttlKeys: TtlKeys;
   readonly #coordinationRecipes: Recipes;
@@ -162,6 +164,7 @@ export class KvorumClient implements Kvorum {
     };
     this.access = new AccessClient(this.#requester, this.clock);
     this.#updateRunner = parent ? parent.#updateRunner : new UpdateRunner(engine);
+    this.#indexedWriteQueues = new WriteQueues(engine, timeoutMs);
     this.#leases = new Leases(engine, submitter, {
       write: (operation, options) => this.#write(operation, options),
       listLeases: (after, limit, options) =>
@@ -443,7 +446,7 @@ export class KvorumClient implements Kvorum {
       schema,
       check.checkOptions(options, 'collection'),
     );
-    return new CollectionClient(this, prefix, format);
+    return new CollectionClient(this, prefix, format, this.#indexedWriteQueues);
   }
 
   async compact(revision: Revision, options: WriteOptions = check.noOptions): Promise<void> {
@@ -715,6 +718,7 @@ export class KvorumClient implements Kvorum {
     const guard = check.checkGuard(given.guard);
     const within = (timeLeftMs: number): CallOptions => ({ timeoutMs: timeLeftMs, signal });
     const calls: TransactCalls = {
+      hasGuard: guard !== undefined,
       get: (key, revision, timeLeftMs) =>
         this.#callOrThrow<'get'>(buildGetAtRevision(key, revision), within(timeLeftMs)),
       range: (page, revision, timeLeftMs) =>

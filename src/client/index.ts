@@ -38,6 +38,7 @@ export type {
   IndexPageOptions,
   IndexPart,
   IndexSelection,
+  ReindexOptions,
   ReindexResult,
   UniqueIndexName,
 } from './collections/indexes/types.js';

@@ -4,6 +4,7 @@
 import { assertNever } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import {
+  indexMarker,
   kvLimits,
   type ClientOperation,
   type Compare,
@@ -34,9 +35,9 @@ export interface DataGrowthEstimate {
   readonly bytes: number;
   /** The growth on the worst branches. */
   readonly worstCaseBytes: number;
-  /** It deletes an existing key, or a range. */
+  /** It deletes an existing key or a range, and does not mark its deletions as those of index entries. */
   readonly hasDeletes: boolean;
-  /** Every value that it writes is attached to an ordinary lease, as the key of a lock is. */
+  /** Every value that it writes is attached to an ordinary lease, as the key of a lock is. Index entries do not count. */
   readonly areAllWritesLeased: boolean;
   /** It requires the revision of an existing key that it does not write, such as the claim of a task. */
   readonly hasGuardCompare: boolean;
@@ -52,17 +53,23 @@ export function estimateGrowth(
   operation: PutOperation | TransactionOperation,
   source: CurrentKeyReader,
 ): DataGrowthEstimate {
-  const selected = new GrowthEstimator(source, 'selected');
+  const hasIndexMarker = operation.kind === 'transaction' && operation.compare.some(isIndexMarker);
+  const selected = new GrowthEstimator(source, 'selected', hasIndexMarker);
   const bytes = selected.estimateStep(operation);
   const worstCaseBytes = new GrowthEstimator(source, 'all').estimateStep(operation);
   const { hasDeletes, areAllWritesLeased, guardKeys, writtenKeys } = selected;
   return {
     bytes,
     worstCaseBytes,
-    hasDeletes,
+    hasDeletes: hasDeletes && !hasIndexMarker,
     areAllWritesLeased,
     hasGuardCompare: guardKeys.some((key) => !writtenKeys.has(key)),
   };
+}
+
+function isIndexMarker(compare: Compare): boolean {
+  const { kind, relation, number } = indexMarker;
+  return compare.kind === kind && compare.relation === relation && compare.number === number;
 }
 
 function stepGrowthBytesMax(step: TransactionStep): number {
@@ -98,10 +105,12 @@ class GrowthEstimator {
   readonly writtenKeys = new Set<ByteString>();
   private readonly source: CurrentKeyReader;
   private readonly branchesToEstimate: 'selected' | 'all';
+  private readonly hasIndexMarker: boolean;
   /** The keys whose deletion is counted on the current path. A transaction may delete a key twice. */
   private freedKeys = new Set<ByteString>();
 
-  constructor(source: CurrentKeyReader, branchesToEstimate: 'selected' | 'all') {
+  constructor(source: CurrentKeyReader, branchesToEstimate: 'selected' | 'all', hasIndexMarker = false) {
+    this.hasIndexMarker = hasIndexMarker;
     this.source = source;
     this.branchesToEstimate = branchesToEstimate;
   }
@@ -163,7 +172,9 @@ class GrowthEstimator {
   private estimatePut(step: PutOperation): number {
     const head = this.source.latestMetaIfLive(step.key);
     this.writtenKeys.add(step.key);
-    this.areAllWritesLeased &&= this.isOrdinaryLease(step.keepLease === true ? head?.leaseId : step.leaseId);
+    const isIndexEntry = this.hasIndexMarker && step.value.length === 0 && step.key.includes('!!');
+    this.areAllWritesLeased &&=
+      isIndexEntry || this.isOrdinaryLease(step.keepLease === true ? head?.leaseId : step.leaseId);
     if (step.keepValue === true || (this.branchesToEstimate === 'selected' && !conditionHolds(step.condition, head)))
       return 0;
     return head === undefined ? stepGrowthBytesMax(step) : step.value.length - head.valueBytes;

@@ -4,13 +4,14 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { testCluster } from '../../src/sim/index.js';
+import { withIndexedCollections } from './indexes/as-indexed.js';
 
 const ids = (entries: Iterable<{ id: string }>): string[] => [...entries].map(({ id }) => id);
 
 /** Three entries, with lock keys before, between and after them. */
-async function lockedStock() {
+async function lockedStock(kind = 'plain') {
   const cluster = await testCluster({ nodes: 1, seed: 1 });
-  const kv = cluster.client();
+  const kv = kind === 'plain' ? cluster.client() : withIndexedCollections(cluster.client());
   const stock = kv.collection('stock/', z.number());
   for (const id of ['g', 'h', 'i']) await stock.put(id, 1);
   const names = ['stock', 'stock/g', 'stock/g/x', 'stock/z'];
@@ -18,8 +19,8 @@ async function lockedStock() {
   return { kv, stock, names, locks, [Symbol.asyncDispose]: () => cluster.close() };
 }
 
-test('reads skip lock keys, which do not count against a limit', async () => {
-  await using setup = await lockedStock();
+test.for(['plain', 'indexed'])('reads skip lock keys, which do not count against a limit: %s', async (kind) => {
+  await using setup = await lockedStock(kind);
   const { kv, stock } = setup;
   expect(await kv.count({ prefix: 'stock/' })).toBe(7);
   expect(await stock.count()).toBe(3);
@@ -34,8 +35,8 @@ test('reads skip lock keys, which do not count against a limit', async () => {
   expect(await stock.get(lockKey?.keyText.slice('stock/'.length) ?? '')).toBeUndefined();
 });
 
-test('setTtl does not detach a lock from its lease', async () => {
-  await using setup = await lockedStock();
+test.for(['plain', 'indexed'])('setTtl does not detach a lock from its lease: %s', async (kind) => {
+  await using setup = await lockedStock(kind);
   const { kv, stock } = setup;
   const [before] = await kv.range({ prefix: 'stock/z/' }).all();
   expect(await stock.setTtl(before?.keyText.slice('stock/'.length) ?? '', null)).toBeUndefined();

@@ -9,6 +9,7 @@ import { z } from 'zod';
 import { ConflictError, type Collection, type CollectionEntry, type Kvorum } from '../../src/client/index.js';
 import { testCluster } from '../../src/sim/index.js';
 import { errorOf } from '../errors.js';
+import { withIndexedCollections } from './indexes/as-indexed.js';
 
 const User = z.object({ name: z.string(), age: z.int().min(0), tags: z.array(z.string()).default([]) });
 type User = z.output<typeof User>;
@@ -19,9 +20,16 @@ class Amount {
   readonly cents = 5;
 }
 
-async function withClient(scenario: (kv: Kvorum) => Promise<void>): Promise<void> {
+/** For the scenarios that meet a documented difference of indexed collections. */
+async function withPlainClient(scenario: (kv: Kvorum) => Promise<void>): Promise<void> {
   await using cluster = await testCluster({ nodes: 3 });
   await scenario(cluster.client());
+}
+
+/** Runs the scenario with plain collections, and again with indexed ones. */
+async function withClient(scenario: (kv: Kvorum) => Promise<void>): Promise<void> {
+  await withPlainClient(scenario);
+  await withPlainClient((kv) => scenario(withIndexedCollections(kv)));
 }
 
 /** Ids, with the codes of those whose values do not fit. */
@@ -196,7 +204,7 @@ describe('an invalid stored value', () => {
 
 describe('an id', () => {
   test('is the key without the prefix, in every option too', () =>
-    withClient(async (kv) => {
+    withPlainClient(async (kv) => {
       const users = kv.collection('users/', User);
       for (const id of ['a1', 'a2', 'b1', 'b2']) await users.put(id, ada);
       for (const key of ['user', 'users.', 'users0', 'v']) await kv.put(key, 'of others');
@@ -224,7 +232,7 @@ describe('an id', () => {
     }));
 
   test('has a character at least, and a key within the limit', () =>
-    withClient(async (kv) => {
+    withPlainClient(async (kv) => {
       const users = kv.collection('users/', User);
       const wrong = { code: 'INVALID_ARGUMENT', message: 'id must be text of 1 .. 4090 bytes, not ""' };
       for (const call of [
@@ -445,7 +453,7 @@ test('types are those of the schema', () =>
   }));
 
 test('an id of the greatest length can be watched', () =>
-  withClient(async (kv) => {
+  withPlainClient(async (kv) => {
     const users = kv.collection('users/', z.string());
     const id = 'i'.repeat(4_096 - 'users/'.length);
     await users.put(id, 'Ada');

@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.js';
 
 const directory = 'client/collections/indexes';
 const file = 'test/client/indexes/indexes.test.ts';
+const likePlain = 'test/client/indexes/like-plain.test.ts';
 
 export const indexMutants: readonly Mutant[] = [
   {
@@ -41,5 +42,19 @@ export const indexMutants: readonly Mutant[] = [
     name: 'a build declares a dropped index built',
     test: { file, name: 'a drop leaves nothing, and fails a build that runs meanwhile' },
     edits: [{ file: `${directory}/reindex.ts`, find: 'compare: this.#notDropped.get(index)', replace: 'compare: []' }],
+  },
+  {
+    id: 'IX5',
+    name: 'a transaction commits after a refusal that nothing has observed',
+    test: { file: likePlain, name: 'fails it if the function returns at once, or only passes the refusal on' },
+    edits: [
+      { file: 'client/collections/scope-calls.ts', find: 'failure !== undefined && !isObserved', replace: 'false' },
+    ],
+  },
+  {
+    id: 'IX6',
+    name: "one client's writes of a record overtake each other",
+    test: { file: likePlain, name: 'apply in the order of their calls, across the collection objects of a client' },
+    edits: [{ file: `${directory}/write-queues.ts`, find: 'this.#waitersByKey.set(key, new Set());', replace: ';' }],
   },
 ];

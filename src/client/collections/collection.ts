@@ -33,6 +33,9 @@ import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
 import { IndexedCollectionClient, type IndexedSource } from './indexes/indexed-collection.js';
 import type { IndexDefinitions } from './indexes/types.js';
+import type { WriteQueues } from './indexes/write-queues.js';
+import { readInOrder, writeInOrder } from './scope-calls.js';
+import { prepareUpdate } from './scope-update.js';
 import type { ValueFormat } from './value-format.js';
 import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
@@ -51,11 +54,13 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   readonly prefix: string;
   readonly #client: Kvorum;
   readonly #format: ValueFormat<Value, Input>;
+  readonly #writeQueues: WriteQueues;
   readonly #prefixBytes: ByteString;
   readonly #decode = (stored: Entry): Value => this.#format.decode(stored);
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE for an invalid prefix. */
-  constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>) {
+  constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>, writeQueues: WriteQueues) {
+    this.#writeQueues = writeQueues;
     this.#client = client;
     this.#format = format;
     this.#prefixBytes = checkPrefix(prefix, 'prefix', 'users/');
@@ -92,7 +97,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         const value = fn(before === undefined ? undefined : this.entryOf(before));
         // Pass these through: the client handles `undefined` and rejects a promise.
         if (value === undefined || value instanceof Promise) return value as undefined;
-        return this.#format.encode('update', key, value);
+        return this.#format.encode('update', key, value, before?.value);
       },
       options,
     );
@@ -168,11 +173,16 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   in(scope: TransactionScope): CollectionScope<Value, Input> {
     // Extra arguments are passed on, so that the scope reports them.
     return {
-      get: async (id, ...extra) => this.#decodeEagerly(await scope.get(this.#idToKey(id), ...extra)),
+      get: async (id, ...extra) => {
+        const key = this.#idToKey(id);
+        return this.#decodeEagerly(await readInOrder(scope, () => scope.get(key, ...extra)));
+      },
       range: async (selection: RangeStep['range'] = {}, ...extra: []) => {
         const { start, end, ...rest } = parseRangeStep(selection, 'the range');
         const keys = { ...rest, ...this.#idsToSpan({ start, end }) };
-        const entries = await readWithoutLocks((limit) => scope.range({ ...keys, limit }, ...extra), rest.limit);
+        const entries = await readInOrder(scope, () =>
+          readWithoutLocks((limit) => scope.range({ ...keys, limit }, ...extra), rest.limit),
+        );
         return entries.map(this.#entryConverter(rest.keysOnly));
       },
       put: (id, value, options, ...extra) => {
@@ -180,6 +190,18 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         rejectLockKey(key, options?.lease);
         scope.put(key, this.#format.encode('put', key, value), options, ...extra);
       },
+      update: (id, fn, options) =>
+        writeInOrder(scope, async () => {
+          const key = this.#idToKey(id);
+          return prepareUpdate<Value, Input>(scope, {
+            key,
+            fn,
+            options,
+            entryOf: (stored) => this.entryOf(stored),
+            encode: (value, before) => check.checkValue(this.#format.encode('update', key, value, before?.value)),
+            put: (bytes, expiry) => scope.put(key, bytes, expiry),
+          });
+        }),
       delete: (id, ...rest) => scope.delete(this.#idToKey(id), ...rest),
     };
   }
@@ -192,13 +214,15 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     const source: IndexedSource<Value, Input> = {
       client: this.#client,
       plain: this,
+      writeQueues: this.#writeQueues,
       keyOf: (id) => this.#idToKey(id),
-      encode: (operation, id, value, lease) => {
+      encodePut: (id, value, lease) => {
         const key = this.#idToKey(id);
         rejectLockKey(key, lease);
-        const bytes = check.checkValue(this.#format.encode(operation, key, value));
-        return { bytes, value: this.#format.decode({ key: toBytes(key), value: bytes }) };
+        return check.checkValue(this.#format.encode('put', key, value));
       },
+      encodeUpdate: (key, value, before) => check.checkValue(this.#format.encode('update', key, value, before?.value)),
+      decode: (key, value) => this.#format.decode({ key: toBytes(key), value }),
     };
     return new IndexedCollectionClient(source, prefix, indexes);
   }

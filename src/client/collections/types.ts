@@ -29,6 +29,7 @@ import type {
   IndexPage,
   IndexPageOptions,
   IndexSelection,
+  ReindexOptions,
   ReindexResult,
   UniqueIndexName,
 } from './indexes/types.js';
@@ -201,8 +202,9 @@ export interface Collection<Value, Input = Value> {
 }
 
 /**
- * A collection whose records can be found by their fields. Each write is a transaction that also changes the index entries,
- * and fails as `transact` does. A duplicate in a unique index fails with CONFLICT, whose `details` have `reason: 'duplicate'`,
+ * A collection whose records can be found by their fields. Each write is a transaction that also changes the index entries.
+ * One client's writes of an id run in the order of their calls, and `timeoutMs` includes that wait.
+ * A duplicate in a unique index fails with CONFLICT, whose `details` have `reason: 'duplicate'`,
  * the index and the holder. A query of an index that has not been built fails with CONFIG, unless the collection is empty.
  * In queries, `reindex` and `dropIndex`, `timeoutMs` applies to each request.
  */
@@ -262,6 +264,7 @@ export interface IndexedCollection<Value, Input, Indexes> extends Omit<
   delete(id: string, options?: DeleteOptions): Promise<WithPrevious<DeleteResult, Value>>;
   /**
    * Binds the collection to the scope of a `transact` function. Its writes read first, so they must be awaited.
+   * A refused write fails the transaction, unless its error is caught.
    *
    * @example
    * ```ts
@@ -273,6 +276,7 @@ export interface IndexedCollection<Value, Input, Indexes> extends Omit<
   /**
    * Builds or repairs all declared indexes, beside running writers. It reads every record and entry, and writes only what
    * is missing or stale, so a call after a crash keeps the earlier work. Fails with CONFLICT if an index is dropped meanwhile.
+   * With `checkOnly`, it writes nothing and reports what it would do.
    *
    * @example
    * ```ts
@@ -280,7 +284,7 @@ export interface IndexedCollection<Value, Input, Indexes> extends Omit<
    * const { duplicates } = await indexed.reindex();
    * ```
    */
-  reindex(options?: CallOptions): Promise<ReindexResult>;
+  reindex(options?: ReindexOptions): Promise<ReindexResult>;
   /**
    * Deletes an index, which need not be declared. Remove it from all writers first, or they add entries again.
    * Repeat the call if it was interrupted.
@@ -296,7 +300,7 @@ export interface IndexedCollection<Value, Input, Indexes> extends Omit<
 /** An `IndexedCollection` inside a transaction. Its queries see the transaction's own writes. */
 export interface IndexedCollectionScope<Value, Input, Indexes> extends Pick<
   CollectionScope<Value, Input>,
-  'get' | 'range'
+  'get' | 'range' | 'update'
 > {
   getBy<Name extends UniqueIndexName<Indexes>>(
     name: Name,
@@ -324,6 +328,20 @@ export interface CollectionScope<Value, Input = Value> {
   get(id: string): Promise<CollectionEntry<Value> | undefined>;
   range(selection?: WithIds<RangeStep['range']>): Promise<CollectionEntry<Value>[]>;
   put(id: string, value: Input, options?: PutExpiry): void;
+  /**
+   * Reads a record and writes what `fn` returns, unless that is `undefined`. The record keeps its lease or TTL, unless
+   * `ttlMs` is given. It must be awaited, and returns the record as the transaction now sees it.
+   *
+   * @example
+   * ```ts
+   * await kv.transact((tx) => users.in(tx).update('ada', (entry) => entry && { ...entry.value, age: 37 }));
+   * ```
+   */
+  update(
+    id: string,
+    fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
+    options?: Pick<UpdateOptions, 'ttlMs'>,
+  ): Promise<CollectionEntry<Value> | undefined>;
   delete(id: string): void;
 }
 

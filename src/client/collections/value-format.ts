@@ -22,7 +22,6 @@ export class ValueFormat<Value, Input> {
   readonly #version: number;
   readonly #upgrade: UpgradeFunction<Input> | undefined;
   readonly #downgrade: ((value: Value) => unknown) | undefined;
-  readonly #writtenVersion: number;
 
   constructor(
     schema: StandardSchema<Input, Value>,
@@ -36,37 +35,50 @@ export class ValueFormat<Value, Input> {
     this.#version = version;
     this.#upgrade = upgrade;
     this.#downgrade = downgrade;
-    this.#writtenVersion = downgrade === undefined ? version : version - 1;
   }
 
-  /** Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. */
-  encode(operation: string, key: string, value: Input): string | Uint8Array {
+  /**
+   * Throws INVALID_ARGUMENT or TOO_LARGE. `operation` names the call in the error. `replaced` is the stored value that an
+   * update has read. If that already has the new version, a value that the preceding version cannot hold keeps it.
+   */
+  encode(operation: string, key: string, value: Input, replaced?: Uint8Array): string | Uint8Array {
+    if (this.#downgrade === undefined) return this.#encodeAs(this.#version, operation, key, value);
+    try {
+      return this.#encodeAs(this.#version - 1, operation, key, value);
+    } catch (error) {
+      if (replaced === undefined || versionOf(replaced) !== this.#version) throw error;
+      return this.#encodeAs(this.#version, operation, key, value);
+    }
+  }
+
+  #encodeAs(version: number, operation: string, key: string, value: Input): string | Uint8Array {
+    const downgrade = version === this.#version ? undefined : this.#downgrade;
     let output: Value;
     let body: string | Uint8Array;
     try {
       output = validateValue(this.#schema, value);
-      body = this.#codec.encode(this.#downgrade === undefined ? output : (this.#downgrade(output) as Value));
+      body = this.#codec.encode(downgrade === undefined ? output : (downgrade(output) as Value));
     } catch (error) {
       const messagePrefix =
         error instanceof ValidationError || error instanceof SchemaThrewError ? '' : 'the value cannot be encoded: ';
       throw valueError('INVALID_ARGUMENT', operation, toBytes(key), messagePrefix, error);
     }
-    this.#checkRoundTrip(operation, key, output, checkValue(body));
-    return this.#writtenVersion === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, this.#writtenVersion);
+    this.#checkRoundTrip(operation, key, output, checkValue(body), version);
+    return version === 1 && !hasVersionMarker(body) ? body : withVersionMarker(body, version);
   }
 
   /**
    * Throws if the value would not read back as written. Every read decodes and validates again, so neither
    * step may change the value.
    */
-  #checkRoundTrip(operation: string, key: string, written: Value, body: Uint8Array): void {
+  #checkRoundTrip(operation: string, key: string, written: Value, body: Uint8Array, version: number): void {
     try {
-      const difference = findDifference(written, this.#decodeValue(body, this.#writtenVersion));
+      const difference = findDifference(written, this.#decodeValue(body, version));
       if (difference === undefined) return;
       const advice =
-        this.#downgrade === undefined
+        version === this.#version
           ? 'use a codec that can hold the value, and a schema that leaves its own output unchanged'
-          : `until downgrade is removed, write only what version ${this.#writtenVersion} can hold`;
+          : `until downgrade is removed, write only what version ${version} can hold`;
       throw new ValidationError([{ message: `${describeDifference(difference)}; ${advice}` }]);
     } catch (error) {
       const messagePrefix = 'the value would not read back as written, after decoding and validating it again: ';
@@ -89,7 +101,7 @@ export class ValueFormat<Value, Input> {
 
   #decodeVersioned(bytes: Uint8Array): Value {
     if (!hasVersionMarker(bytes)) return this.#decodeValue(bytes, 1);
-    return this.#decodeValue(bytes.subarray(versionMarker.length + 1), bytes[versionMarker.length] ?? 1);
+    return this.#decodeValue(bytes.subarray(versionMarker.length + 1), versionOf(bytes));
   }
 
   #decodeValue(body: Uint8Array, version: number): Value {
@@ -115,6 +127,10 @@ export class ValueFormat<Value, Input> {
       return validateValue(this.#schema, this.#codec.reinterpret(decoded, error.paths));
     }
   }
+}
+
+function versionOf(bytes: Uint8Array): number {
+  return hasVersionMarker(bytes) ? (bytes[versionMarker.length] ?? 1) : 1;
 }
 
 function describeDifference({ path, writtenValue, readValue }: RoundTripDifference): string {

@@ -18,11 +18,12 @@ import { formatKey } from '../call-errors.js';
 import { warnOfCallbacks } from '../callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { storeLimits } from '../engine/limits.js';
-import { Entry } from '../entry.js';
+import type { Entry } from '../entry.js';
 import type { BytesLike } from '../options.js';
 import type { WaitScope } from '../wait-scope.js';
 import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from './changed-keys.js';
 import { scopeControl, type DetachedCommit, type ScopeControl } from './control.js';
+import { IndexUpkeep } from './index-upkeep.js';
 import {
   parseCompares,
   encodeInteger,
@@ -31,6 +32,7 @@ import {
   checkStampedPrefix,
   toTransactionOperation,
 } from './operations.js';
+import { entriesWithOwnWrites, entryWithOwnWrite, writesIn } from './own-writes.js';
 import { parseExpiry } from './ttl-steps.js';
 import type {
   CompareOptions,
@@ -40,10 +42,12 @@ import type {
   TransactionFunction,
   TransactionScope,
 } from './types.js';
-import { valueAfterWrite, WriteBuffer } from './write-buffer.js';
+import { WriteBuffer } from './write-buffer.js';
 
 /** The requests that a transaction sends. `timeoutMs` is the time left until the deadline of the call. */
 export interface TransactCalls {
+  /** Whether `commit` adds a guard. */
+  readonly hasGuard: boolean;
   /** `revision` 0 reads the newest revision. */
   get(key: ByteString, revision: Revision, timeoutMs: number): Promise<GetResponse>;
   range(query: PageQuery, revision: Revision, timeoutMs: number): Promise<RangeResponse>;
@@ -79,7 +83,7 @@ interface ChangedKey {
 export interface Conflict {
   /** The changed keys that could be identified. */
   readonly changed: readonly ChangedKey[];
-  /** The keys to queue for: the changed ones, or else the start of a range or the first key that was read. */
+  /** The keys to queue for: the changed ones, or else the start of a range or the first key that was read. It can be empty. */
   readonly contendedKeys: readonly ByteString[];
 }
 
@@ -98,10 +102,13 @@ export class TransactionAttempt implements TransactionScope {
   private pinnedRevision: Revision | undefined;
   /** The modRevision of each key as it was read; 0: it did not exist. */
   private readonly readRevisionByKey = new Map<ByteString, Revision>();
+  private readonly valueBytesByKey = new Map<ByteString, number>();
   private readonly spansRead: KeySpan[] = [];
   private readonly buffer = new WriteBuffer();
   private isDetached = false;
   private readonly commitPrerequisites: Promise<unknown>[] = [];
+  private readonly verifications: (() => void)[] = [];
+  private indexUpkeep: IndexUpkeep | undefined;
   private state: AttemptState = 'running';
   private pendingReadCount = 0;
   private isExpired = false;
@@ -129,6 +136,22 @@ export class TransactionAttempt implements TransactionScope {
       }),
       hasWritten: (key) => buffer.writes.has(check.checkKey(key)),
       readTogether: (keys, prefixes) => this.trackRead(() => this.readTogether(keys, prefixes)),
+      peekKeys: (prefix, limit) => this.trackRead(() => this.getEntries({ prefix, limit, keysOnly: true }, [])),
+      requireStillEmpty: (prefix) => {
+        const { start, end } = check.checkRange({ prefix });
+        this.spansRead.push({ start, end });
+        this.indexUpkeep?.addEmptyPrefix(start);
+      },
+      addIndex: (stateKey, entryPrefix) => {
+        this.indexUpkeep ??= new IndexUpkeep();
+        this.indexUpkeep.addIndex(check.checkKey(stateKey), check.checkKey(entryPrefix));
+      },
+      verifyBeforeCommit: (verify) => {
+        this.recordScopeUse();
+        if (this.state === 'failed' && !this.hasUnawaitedWork)
+          throw this.context.waitScope.endError ?? scopeClosedError();
+        this.verifications.push(verify);
+      },
       delayCommitUntil: (condition) => {
         condition.catch(() => undefined);
         this.commitPrerequisites.push(condition);
@@ -186,8 +209,11 @@ export class TransactionAttempt implements TransactionScope {
     await nextTick(this.context.engine);
     if (this.commitPrerequisites.length > 0) await this.context.waitScope.race(Promise.all(this.commitPrerequisites));
     if (this.wasUsedAfterReturn) throw unawaitedError();
-    this.state = this.isCompacted ? 'failed' : 'finished';
-    return this.isCompacted ? undefined : { result };
+    this.state = 'failed';
+    if (this.isCompacted) return undefined;
+    for (const verify of this.verifications) verify();
+    this.state = 'finished';
+    return { result };
   }
 
   get(key: BytesLike): Promise<Entry | undefined> {
@@ -224,7 +250,10 @@ export class TransactionAttempt implements TransactionScope {
     return this.state === 'unawaited';
   }
 
-  private async readTogether(keys: readonly string[], prefixes: readonly string[]): Promise<Map<string, Entry[]>> {
+  private async readTogether(
+    keys: readonly string[],
+    prefixes: readonly string[],
+  ): Promise<() => Map<string, Entry[]>> {
     const operation = toTransactionOperation({
       success: [...keys.map((get) => ({ get })), ...prefixes.map((prefix) => ({ range: { prefix } }))],
     });
@@ -234,48 +263,49 @@ export class TransactionAttempt implements TransactionScope {
       // Separate reads have higher limits.
       if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
     });
-    const found = new Map<string, Entry[]>();
-    for (const [at, name] of [...keys, ...prefixes].entries()) {
+    const fetchedAt = (at: number): readonly KeyRecord[] | undefined => {
       const result = response?.results[at];
-      const fetched = result?.more === false ? result.records : undefined;
-      const entries =
-        at < keys.length ? [await this.getEntry(name, fetched)] : await this.getEntries({ prefix: name }, fetched);
-      found.set(
-        name,
-        entries.filter((entry) => entry !== undefined),
-      );
+      return result?.more === false ? result.records : undefined;
+    };
+    const { writes } = this.buffer;
+    const views = new Map<string, () => Entry[]>();
+    for (const [at, name] of keys.entries()) {
+      const [key, fetched] = [check.checkKey(name), fetchedAt(at)];
+      const record = fetched === undefined ? await this.read(key) : fetched[0];
+      this.recordKeyRead(key, record);
+      views.set(name, () => [entryWithOwnWrite(key, record, writes.get(key))].filter((entry) => entry !== undefined));
     }
-    return found;
+    for (const [at, prefix] of prefixes.entries()) {
+      const [query, fetched] = [parseRangeStep({ prefix }, 'the range'), fetchedAt(keys.length + at)];
+      const { start, end } = query;
+      if (fetched !== undefined) this.spansRead.push({ start, end });
+      const records = fetched ?? (await this.readSpan(query, this.spansRead));
+      views.set(prefix, () => entriesWithOwnWrites(query, records, writesIn(query, writes)));
+    }
+    return () => new Map([...views].map(([name, view]) => [name, view()]));
   }
 
-  /** Here and in `getEntries`, `fetched` has the stored records if they have already been read. */
-  private async getEntry(key: BytesLike, fetched?: readonly KeyRecord[]): Promise<Entry | undefined> {
+  private async getEntry(key: BytesLike): Promise<Entry | undefined> {
     const keyBytes = check.checkKey(key);
     const write = this.buffer.writes.get(keyBytes);
-    const record = fetched === undefined ? await this.read(keyBytes) : fetched[0];
-    this.readRevisionByKey.set(keyBytes, record?.modRevision ?? 0);
-    if (write === undefined) return record === undefined ? undefined : new Entry(record);
-    const value = valueAfterWrite(keyBytes, write, record?.value);
-    return value === undefined ? undefined : uncommittedEntry(keyBytes, value, record);
+    const record = await this.read(keyBytes);
+    this.recordKeyRead(keyBytes, record);
+    return entryWithOwnWrite(keyBytes, record, write);
   }
 
-  private async getEntries(selection: RangeStep['range'], fetched?: readonly KeyRecord[]): Promise<Entry[]> {
-    const { start, end, limit, reverse, keysOnly } = parseRangeStep(selection, 'the range');
-    const written = new Map(this.buffer.writes);
-    const own = [...written].filter(([key]) => key >= start && (end === undefined || key < end));
-    const deleted = own.filter(([, write]) => write.kind === 'delete');
-    const wanted = Math.min(limit + deleted.length, Number.MAX_SAFE_INTEGER);
-    if (fetched !== undefined) this.spansRead.push({ start, end });
-    const records = fetched ?? (await this.readSpan({ start, end, limit: wanted, reverse, keysOnly }));
-    const entries = records.filter(({ key }) => !written.has(key)).map((record) => new Entry(record));
-    for (const [key, write] of own) {
-      if (write.kind === 'delete') continue;
-      const before = records.find((record) => record.key === key);
-      const value = keysOnly ? undefined : valueAfterWrite(key, write, before?.value);
-      entries.push(uncommittedEntry(key, value ?? new Uint8Array(), before));
-    }
-    if (own.length > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
-    return entries.slice(0, limit);
+  private recordKeyRead(key: ByteString, record: KeyRecord | undefined): void {
+    this.readRevisionByKey.set(key, record?.modRevision ?? 0);
+    if (record !== undefined) this.valueBytesByKey.set(key, record.value.length);
+  }
+
+  /** The span that was read is added to `spansRead`. */
+  private async getEntries(selection: RangeStep['range'], spansRead = this.spansRead): Promise<Entry[]> {
+    const query = parseRangeStep(selection, 'the range');
+    const { start, end, reverse, keysOnly } = query;
+    const own = writesIn(query, this.buffer.writes);
+    const deleted = [...own.values()].filter((write) => write.kind === 'delete');
+    const limit = Math.min(query.limit + deleted.length, Number.MAX_SAFE_INTEGER);
+    return entriesWithOwnWrites(query, await this.readSpan({ start, end, limit, reverse, keysOnly }, spansRead), own);
   }
 
   put(key: BytesLike, value: BytesLike, options: PutExpiry = check.noOptions): void {
@@ -333,9 +363,10 @@ export class TransactionAttempt implements TransactionScope {
       return revision === readRevision ? [] : [{ key, readRevision, revision }];
     });
     const fallback = this.spansRead[0]?.start ?? candidates[0]?.[0] ?? '';
+    const contendedKeys = changed.length > 0 ? changed.map(({ key }) => key) : [fallback];
     return {
       changed: changed.map((change) => ({ ...change, key: formatKey(change.key) })),
-      contendedKeys: changed.length > 0 ? changed.map(({ key }) => key) : [fallback],
+      contendedKeys: contendedKeys.filter((key) => this.indexUpkeep?.isSharedByAllWriters(key) !== true),
     };
   }
 
@@ -352,7 +383,19 @@ export class TransactionAttempt implements TransactionScope {
     const steps = this.buffer.steps().concat(extra.success);
     const success =
       expectations.length === 0 ? steps : [{ ...emptyTransaction, compare: expectations, success: steps }];
-    return { kind: 'transaction', compare, success, failure: extra.failure };
+    const operation = { kind: 'transaction', compare, success, failure: extra.failure } as const;
+    const { calls } = this.context;
+    const rewritten = this.indexUpkeep?.comparesWithoutReserve({
+      compare,
+      buffer: this.buffer,
+      extraSteps: extra.success,
+      valueBytesByKey: this.valueBytesByKey,
+      hasGuard: calls.hasGuard,
+    });
+    if (rewritten === undefined) return operation;
+    // The additional compares must not push the transaction over a limit.
+    const withoutReserve = { ...operation, compare: rewritten };
+    return calls.isWithinLimits(withoutReserve) ? withoutReserve : operation;
   }
 
   private hasFailedExpectation({ path }: TransactionResponse): boolean {
@@ -391,7 +434,7 @@ export class TransactionAttempt implements TransactionScope {
     return response?.record;
   }
 
-  private async readSpan(query: PageQuery): Promise<KeyRecord[]> {
+  private async readSpan(query: PageQuery, spansRead: KeySpan[]): Promise<KeyRecord[]> {
     const records: KeyRecord[] = [];
     let { start, end } = query;
     for (;;) {
@@ -408,9 +451,9 @@ export class TransactionAttempt implements TransactionScope {
       }
       if (isWhole || records.length >= query.limit) {
         // Only the part that was read must stay unchanged; writes beyond the last key are no conflict.
-        if (isWhole) this.spansRead.push({ start: query.start, end: query.end });
-        else if (query.reverse) this.spansRead.push({ start: last, end: query.end });
-        else this.spansRead.push({ start: query.start, end: `${last}\x00` });
+        if (isWhole) spansRead.push({ start: query.start, end: query.end });
+        else if (query.reverse) spansRead.push({ start: last, end: query.end });
+        else spansRead.push({ start: query.start, end: `${last}\x00` });
         return records;
       }
       if (query.reverse) end = last;
@@ -504,10 +547,4 @@ function expectationFailedError(): KvorumError {
 
 function scopeClosedError(): KvorumError {
   return check.invalidArgumentError('the transact callback has already returned; await every call on its tx argument');
-}
-
-/** An entry that the transaction will write: it has no revision yet. */
-function uncommittedEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
-  const { createRevision = 0, version = 0 } = before ?? {};
-  return new Entry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 });
 }

@@ -32,8 +32,19 @@ export interface ScopeControl {
   size(): ScopeSize;
   /** Whether a write of the key is buffered. */
   hasWritten(key: string): boolean;
-  /** Reads keys and small prefixes like `get` and `range`, but in one request. Returns the entries of each. */
-  readTogether(keys: readonly string[], prefixes: readonly string[]): Promise<Map<string, Entry[]>>;
+  /**
+   * Reads keys and small prefixes like `get` and `range`, but in one request. The result returns the entries of each,
+   * with the writes that are buffered when it is called.
+   */
+  readTogether(keys: readonly string[], prefixes: readonly string[]): Promise<() => Map<string, Entry[]>>;
+  /** Reads the first keys of a prefix like `range`, but the commit does not compare them. */
+  peekKeys(prefix: string, limit: number): Promise<Entry[]>;
+  /** Makes the commit compare a prefix in which `peekKeys` has found no records. */
+  requireStillEmpty(prefix: string): void;
+  /** Names the keys of an index, which `index-upkeep.ts` treats differently from the caller's own. */
+  addIndex(stateKey: string, entryPrefix: string): void;
+  /** Calls `verify` after the function has returned. If it throws, the attempt fails with its error. */
+  verifyBeforeCommit(verify: () => void): void;
   /** Delays the end of the attempt until `condition` resolves. If it rejects, the attempt fails with its error. */
   delayCommitUntil(condition: Promise<unknown>): void;
   /** Makes `transact` commit nothing. Call the result only after `transact` has resolved. */

@@ -228,6 +228,7 @@ export class FollowerBatch {
     }
     await tx.close(true);
     if (tx.wasUsedAfterReturn) throw unawaitedCallError();
+    tx.verifyWrites();
     this.#scopesByEventIndex.set(this.#handledEventCount, tx);
   }
 

@@ -21,6 +21,7 @@ const describedKeysMax = 5;
 export class HandlerScope extends ForwardingScope {
   readonly #pendingReads = new Set<Promise<unknown>>();
   readonly #state: { isClosed: boolean; wasUsedAfterReturn: boolean };
+  readonly #verifications: (() => void)[] = [];
   #hasReturned = false;
   /** The first keys that were read, and whether more was, for the message about a lasting conflict. */
   readonly #keysRead: BytesLike[] = [];
@@ -58,7 +59,15 @@ export class HandlerScope extends ForwardingScope {
         this.#hasUnlistedReads = true;
         return this.#trackRead(() => control.readTogether(keys, prefixes));
       },
+      peekKeys: (prefix, limit) => this.#trackRead(() => control.peekKeys(prefix, limit)),
+      // A refused write fails only its own event, not the batch.
+      verifyBeforeCommit: (verify) => void this.#verifications.push(verify),
     };
+  }
+
+  /** Throws if the handler has left a write pending, or has ignored its refusal. */
+  verifyWrites(): void {
+    for (const verify of this.#verifications) verify();
   }
 
   override async get(key: BytesLike): Promise<Entry | undefined> {

@@ -1,6 +1,7 @@
 // Decides how far a write may take the data beyond the store quota. Draining a queue needs writes that add a
 // little before they free more, so a reserve above the quota is set aside for writes of that shape. The rule
-// looks only at the shape, so it holds for every protocol and client version.
+// looks only at the shape, so it holds for every protocol and client version. Indexed writes shape their commits so
+// that their entries do not count (client/transactions/index-upkeep.ts).
 
 import type { DataGrowthEstimate } from '../../kv/growth.js';
 

@@ -150,6 +150,9 @@ test('a look-up, a page and a put take two requests, and read as much from ten t
   for (const count of [1, 10].map((factor) => factor * iterations(10_000, 110))) {
     await importUsers(count);
     await users.reindex();
+    // The first write starts the check for undeclared indexes.
+    await users.delete('absent');
+    await cluster.advance(1_000);
     const recordCounts: number[] = [];
     const spy = vi
       .spyOn(ClientEngine.prototype, 'submitCancellable')

@@ -14,10 +14,16 @@ import type {
   PutOptions,
   PutResult,
   ReadOptions,
+  SetTtlOptions,
   UpdateOptions,
+  WriteOptions,
 } from '../../options.js';
-import type { PutExpiry, TransactionScope } from '../../transactions/types.js';
+import { requireScopeControl } from '../../transactions/control.js';
+import { parseExpiry } from '../../transactions/ttl-steps.js';
+import type { PutExpiry, TransactionScope, TransactResult } from '../../transactions/types.js';
 import type { CollectionEntry } from '../entry.js';
+import { readInOrder, writeInOrder } from '../scope-calls.js';
+import { prepareUpdate, type UpdateRecord } from '../scope-update.js';
 import type { Collection, CollectionRange, IndexedCollection, IndexedCollectionScope, WithPrevious } from '../types.js';
 import { dropIndex } from './drop.js';
 import { DeclaredIndex, IndexLayout } from './layout.js';
@@ -25,30 +31,26 @@ import { parseQuery, type QueryOptions } from './query-arguments.js';
 import { IndexReader } from './reader.js';
 import { Reindexer } from './reindex.js';
 import { ClientSnapshot, scopeSnapshot, toRecord, type Snapshot } from './snapshot.js';
-import type { IndexDefinitions, IndexPage, ReindexResult } from './types.js';
-import { IndexWriter, type EncodedRecord } from './writer.js';
+import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
+import { createUndeclaredIndexCheck } from './undeclared.js';
+import { asErrorOfWrite } from './write-errors.js';
+import type { QueuedWrite, WriteQueues } from './write-queues.js';
+import { IndexWriter, type PreparedWrite } from './writer.js';
 
 /** The plain collection, and those of its private parts that a write needs. */
 export interface IndexedSource<Value, Input> {
   readonly client: Kvorum;
   readonly plain: Collection<Value, Input>;
+  readonly writeQueues: WriteQueues;
   /** Validates the id. */
   keyOf(id: string): string;
-  encode(operation: string, id: string, value: Input, lease?: PutExpiry['lease']): EncodedRecord<Value>;
+  encodePut(id: string, value: Input, lease: PutExpiry['lease']): Uint8Array;
+  encodeUpdate(key: string, value: Input, before: Entry | undefined): Uint8Array;
+  decode(key: string, bytes: Uint8Array): Value;
 }
 
 const indexesMax = 16;
 const callOptionNames = ['timeoutMs', 'signal'];
-
-/** The end of the latest indexed call in each transaction. */
-const lastCallByScope = new WeakMap<TransactionScope, Promise<unknown>>();
-
-/** Runs the indexed calls of a transaction in order. Two concurrent puts would each miss the other's entries. */
-async function inOrder<T>(scope: TransactionScope, call: () => Promise<T>): Promise<T> {
-  const done = lastCallByScope.get(scope)?.then(call, call) ?? call();
-  lastCallByScope.set(scope, done);
-  return await done;
-}
 
 export class IndexedCollectionClient<
   Value,
@@ -58,7 +60,6 @@ export class IndexedCollectionClient<
   readonly prefix: string;
   readonly get: Collection<Value, Input>['get'];
   readonly getTtl: Collection<Value, Input>['getTtl'];
-  readonly setTtl: Collection<Value, Input>['setTtl'];
   readonly range: Collection<Value, Input>['range'];
   readonly count: Collection<Value, Input>['count'];
   readonly watch: Collection<Value, Input>['watch'];
@@ -68,13 +69,15 @@ export class IndexedCollectionClient<
   readonly #indexPrefix: string;
   readonly #indexes: readonly DeclaredIndex<Value>[];
   readonly #writer: IndexWriter<Value>;
+  readonly #checkForUndeclaredIndexes: () => void;
 
   constructor(source: IndexedSource<Value, Input>, indexPrefix: string, definitions: Indexes) {
     const { plain } = source;
     this.prefix = plain.prefix;
     this.get = plain.get.bind(plain);
     this.getTtl = plain.getTtl.bind(plain);
-    this.setTtl = plain.setTtl.bind(plain);
+    // Like the methods above, it works without its object.
+    this.setTtl = this.setTtl.bind(this);
     this.range = plain.range.bind(plain);
     this.count = plain.count.bind(plain);
     this.watch = plain.watch.bind(plain);
@@ -84,14 +87,21 @@ export class IndexedCollectionClient<
     this.#indexPrefix = indexPrefix;
     this.#indexes = declareIndexes(plain.prefix, indexPrefix, definitions);
     this.#writer = new IndexWriter(plain, this.#indexes);
+    this.#checkForUndeclaredIndexes = createUndeclaredIndexCheck(source.client, {
+      recordPrefix: plain.prefix,
+      indexPrefix,
+      names: this.#indexes.map(({ name }) => name),
+    });
   }
 
   async put(id: string, value: Input, options: PutOptions = check.noOptions): Promise<WithPrevious<PutResult, Value>> {
     const given = check.checkOptions(options, 'put');
     const { lease, ttlMs, keepLease } = given;
-    const record = this.#source.encode('put', id, value, lease);
-    const { result } = await this.#write('put', id, given, (scope, accepts) =>
-      this.#writer.put(scope, id, record, { lease, ttlMs, keepLease }, accepts),
+    const bytes = this.#source.encodePut(id, value, lease);
+    const expiry = { lease, ttlMs, keepLease };
+    parseExpiry(expiry);
+    const { result } = await this.#write('put', id, given, bytes.length, (scope) =>
+      this.#preparePut(scope, id, bytes, expiry),
     );
     return result;
   }
@@ -104,36 +114,38 @@ export class IndexedCollectionClient<
     }
     const given = check.checkOptions(options, 'delete');
     if (given.ifRevision !== undefined) check.checkRevision(given.ifRevision, 'ifRevision', 1);
-    const { result, existed } = await this.#write('delete', id, given, (scope, accepts) =>
-      this.#writer.delete(scope, id, accepts),
+    const { result, existed } = await this.#write('delete', id, given, 0, (scope) =>
+      this.#writer.prepareDelete(scope, id),
     );
     return { ...result, deleted: Number(existed) };
   }
 
   async update(
     id: string,
-    fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
+    fn: UpdateRecord<Value, Input>,
     options: UpdateOptions = check.noOptions,
   ): Promise<CollectionEntry<Value> | undefined> {
     const { client } = this.#source;
     const key = this.#source.keyOf(id);
-    const { ttlMs, timeoutMs, signal, guard } = check.checkOptions(options, 'update');
+    const given = check.checkOptions(options, 'update');
+    const { ttlMs, timeoutMs, signal } = given;
     check.checkUpdateFunction(fn);
-    const change = async (scope: TransactionScope): Promise<{ before: Entry | undefined; value?: Uint8Array }> => {
-      const before = await scope.get(key);
-      const input = fn(before && this.entryOf(before));
-      if (input === undefined) return { before };
-      if (input instanceof Promise) check.checkUpdateResult(input);
-      const record = this.#source.encode('update', id, input);
-      await this.#writer.put(
-        scope,
-        id,
-        record,
-        ttlMs === undefined && before?.leaseId ? { keepLease: true } : { ttlMs },
-      );
-      return { before, value: record.bytes };
+    parseExpiry({ ttlMs });
+    const change = async (scope: TransactionScope): Promise<{ before?: Entry | undefined; value?: Uint8Array }> => {
+      const seen: { before?: Entry | undefined; value?: Uint8Array } = {};
+      const recordingFn: UpdateRecord<Value, Input> = (entry) => {
+        seen.before = entry?.stored;
+        return fn(entry);
+      };
+      const apply = await this.#prepareUpdate(scope, id, recordingFn, { ttlMs });
+      const after = (await apply())?.stored;
+      return after === undefined || after === seen.before ? seen : { ...seen, value: after.value };
     };
-    const { result, revision } = await client.transactWithRevision(change, { timeoutMs, signal, guard });
+    const { result, revision } = await this.#transact(
+      { operation: 'update', key: check.checkKey(key), bytes: 0 },
+      given,
+      change,
+    );
     const { before, value } = result;
     if (value === undefined) return before && this.entryOf(before);
     const { createRevision = revision, version = 0, leaseId = 0 } = before ?? {};
@@ -149,6 +161,18 @@ export class IndexedCollectionClient<
     const reread =
       ttlMs === undefined ? undefined : await client.get(key, { revision, timeoutMs, signal }).catch(() => undefined);
     return this.entryOf(reread ?? written);
+  }
+
+  async setTtl(
+    id: string,
+    ttlMs: number | null,
+    options: SetTtlOptions = check.noOptions,
+  ): Promise<PutResult | undefined> {
+    const { plain, writeQueues } = this.#source;
+    const key = check.checkKey(this.#source.keyOf(id));
+    const given = check.checkOptions(options, 'setTtl');
+    const write = { operation: 'setTtl', key, bytes: 0, timeoutMs: given.timeoutMs, signal: given.signal };
+    return writeQueues.run(write, (timeoutMs) => plain.setTtl(id, ttlMs, { ...given, timeoutMs }));
   }
 
   async getBy(
@@ -186,26 +210,46 @@ export class IndexedCollectionClient<
 
   in(scope: TransactionScope): IndexedCollectionScope<Value, Input, Indexes> {
     const plain = this.#source.plain.in(scope);
-    const reader = (name: string): IndexReader<Value> => this.#reader(name, scopeSnapshot(scope));
+    const reader = (name: string): IndexReader<Value> => {
+      const { stateKey, entryPrefix } = this.#index(name);
+      requireScopeControl(scope).addIndex(stateKey, entryPrefix);
+      return this.#reader(name, scopeSnapshot(scope));
+    };
+    const write = <T>(prepare: () => Promise<() => Promise<T>>): Promise<T> => {
+      this.#checkForUndeclaredIndexes();
+      return writeInOrder(scope, prepare);
+    };
+    const withoutResult = (apply: PreparedWrite) => async (): Promise<void> => {
+      await apply();
+    };
     return {
       ...plain,
-      getBy: (name, key) => inOrder(scope, () => reader(name).get(key)),
-      page: (name, options) =>
-        inOrder(scope, () => reader(name).page(parseQuery(this.#index(name), options ?? {}, 'page in a transaction'))),
-      put: async (id, value, options) => {
-        const record = this.#source.encode('put', id, value, options?.lease);
-        await inOrder(scope, () => this.#writer.put(scope, id, record, options));
-      },
-      delete: async (id) => {
-        this.#source.keyOf(id);
-        await inOrder(scope, () => this.#writer.delete(scope, id));
-      },
+      getBy: async (name, key) => readInOrder(scope, () => reader(name).get(key)),
+      page: async (name, options) =>
+        readInOrder(scope, () =>
+          reader(name).page(parseQuery(this.#index(name), options ?? {}, 'page in a transaction')),
+        ),
+      put: (id, value, options) =>
+        write(async () => {
+          const expiry = check.checkOptions<PutExpiry>(options ?? check.noOptions, 'scopePut');
+          const bytes = this.#source.encodePut(id, value, expiry.lease);
+          return withoutResult(await this.#preparePut(scope, id, bytes, expiry));
+        }),
+      update: (id, fn, options) => write(async () => this.#prepareUpdate(scope, id, fn, options)),
+      delete: (id) =>
+        write(async () => {
+          this.#source.keyOf(id);
+          return withoutResult(await this.#writer.prepareDelete(scope, id));
+        }),
     };
   }
 
-  async reindex(options: CallOptions = check.noOptions): Promise<ReindexResult> {
+  async reindex(options: ReindexOptions = check.noOptions): Promise<ReindexResult> {
     const { client, plain } = this.#source;
-    return new Reindexer(client, plain, check.copyOptions(options, 'reindex', callOptionNames)).run(this.#indexes);
+    const { checkOnly, ...callOptions } = check.copyOptions(options, 'reindex', [...callOptionNames, 'checkOnly']);
+    const isCheckOnly = check.checkBooleanOption(checkOnly, 'checkOnly');
+    const reindexer = new Reindexer(client, plain, callOptions, isCheckOnly);
+    return reindexer.run(this.#indexes);
   }
 
   async dropIndex(name: string, options: CallOptions = check.noOptions): Promise<void> {
@@ -213,23 +257,65 @@ export class IndexedCollectionClient<
     await dropIndex(this.#source.client, index, check.copyOptions(options, 'dropIndex', callOptionNames));
   }
 
+  #preparePut(scope: TransactionScope, id: string, bytes: Uint8Array, expiry: PutExpiry): Promise<PreparedWrite> {
+    return this.#writer.preparePut(scope, id, { bytes, value: this.#source.decode(this.prefix + id, bytes) }, expiry);
+  }
+
+  #prepareUpdate(
+    scope: TransactionScope,
+    id: string,
+    fn: UpdateRecord<Value, Input>,
+    options: Pick<UpdateOptions, 'ttlMs'> | undefined,
+  ): Promise<() => Promise<CollectionEntry<Value> | undefined>> {
+    const key = this.#source.keyOf(id);
+    return prepareUpdate(scope, {
+      key,
+      fn,
+      options,
+      entryOf: this.entryOf,
+      encode: (value, before) => this.#source.encodeUpdate(key, value, before),
+      put: async (bytes, expiry) => (await this.#preparePut(scope, id, bytes, expiry))(),
+    });
+  }
+
+  /** Runs a write as a transaction, after this client's earlier writes of the record. */
+  #transact<T>(
+    write: QueuedWrite,
+    { timeoutMs, signal, guard }: WriteOptions,
+    fn: (scope: TransactionScope) => Promise<T>,
+  ): Promise<TransactResult<T>> {
+    const { client, writeQueues } = this.#source;
+    check.checkGuard(guard);
+    this.#checkForUndeclaredIndexes();
+    return writeQueues.run({ ...write, timeoutMs, signal }, async (timeLeftMs) => {
+      try {
+        return await client.transactWithRevision(fn, { timeoutMs: timeLeftMs, signal, guard });
+      } catch (error) {
+        throw asErrorOfWrite(error, write);
+      }
+    });
+  }
+
   /** Runs a put or a delete as a transaction, with the conditions and the result of the plain call. */
   async #write(
     kind: 'put' | 'delete',
     id: string,
     given: PutOptions,
-    write: (scope: TransactionScope, accepts: (stored: Entry | undefined) => boolean) => Promise<Entry | undefined>,
+    bytes: number,
+    prepare: (scope: TransactionScope) => Promise<PreparedWrite>,
   ): Promise<{ result: WithPrevious<PutResult, Value>; existed: boolean }> {
     const key = check.checkKey(this.#source.keyOf(id));
     const condition: Condition | undefined = check.checkCondition(given);
     const wantsPrevious = check.checkBooleanOption(given.previous, 'previous');
     const accepts = (stored: Entry | undefined): boolean =>
       condition === undefined || condition.revision === (stored?.modRevision ?? 0);
-    const { timeoutMs, signal, guard } = given;
-    const { result: stored, revision } = await this.#source.client.transactWithRevision(
-      (scope) => write(scope, accepts),
-      { timeoutMs, signal, guard },
-    );
+    const { result: stored, revision } = await this.#transact({ operation: kind, key, bytes }, given, async (scope) => {
+      const found = await (await prepare(scope))(accepts);
+      // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
+      if (!accepts(found) && given.guard !== undefined)
+        scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
+      return found;
+    });
     if (condition !== undefined && !accepts(stored))
       throw conflictError(
         { kind, key, value: new Uint8Array(), condition },

@@ -16,6 +16,13 @@ const states = ['building', 'ready', 'unique', 'drop'] as const;
 export type IndexState = (typeof states)[number];
 
 const namePattern = /^[\w-]{1,64}$/;
+const stateSuffix = '.state';
+
+/** Returns `undefined` for any other key below the index prefix. */
+export function indexNameOfStateKey(indexPrefix: string, key: string): string | undefined {
+  const name = key.slice(indexPrefix.length, -stateSuffix.length);
+  return key.endsWith(stateSuffix) && namePattern.test(name) ? name : undefined;
+}
 
 /** What is known of an index without its declaration. */
 export class IndexLayout {
@@ -33,7 +40,7 @@ export class IndexLayout {
     this.name = name;
     this.recordPrefix = recordPrefix;
     this.entryPrefix = `${indexPrefix}${name}/`;
-    this.stateKey = `${indexPrefix}${name}.state`;
+    this.stateKey = indexPrefix + name + stateSuffix;
   }
 
   /** The common prefix of the entries that have exactly this index key. */

@@ -2,37 +2,66 @@
 // duplicates. Each batch reads the newest revision, so a long run does not depend on the retained history.
 
 import { KvorumError } from '../../../base/errors.js';
-import { kvLimits } from '../../../kv/commands.js';
+import { kvLimits, type Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { Entry } from '../../entry.js';
 import type { CallOptions } from '../../options.js';
 import type { CompareOptions, StepResult, Transaction } from '../../transactions/types.js';
 import { finishDrop, transactionEntriesMax } from './drop.js';
 import type { DeclaredIndex } from './layout.js';
-import { ClientSnapshot, resolveEntries, toRecord, type Records, type ResolvedEntry } from './snapshot.js';
+import {
+  ClientSnapshot,
+  hasNoRecords,
+  resolveEntries,
+  toRecord,
+  type Records,
+  type ResolvedEntry,
+} from './snapshot.js';
 import type { IndexDuplicate, ReindexResult } from './types.js';
 
 const reportedMax = 1_000;
 const nestedTransactionsMax = kvLimits.transactionsMax - 1;
+/** The pause between two reads of a record, so that a key which holds the current time differs. */
+const rereadDelayMs = 2;
 
 export class Reindexer<Value> {
   readonly #client: Kvorum;
   readonly #records: Records<Value>;
   readonly #options: CallOptions;
+  readonly #isCheckOnly: boolean;
   /** For each index, compares that hold until it is dropped. */
   readonly #notDropped = new Map<DeclaredIndex<Value>, CompareOptions[]>();
   readonly #duplicates: IndexDuplicate[] = [];
   readonly #reasonBySkippedId = new Map<string, string>();
+  /** The revision of the first batch. */
+  #startRevision: Revision | undefined;
+  /** Whether all missing entries have been added. */
+  #isFilled = false;
   #added = 0;
   #removed = 0;
 
-  constructor(client: Kvorum, records: Records<Value>, options: CallOptions) {
+  constructor(client: Kvorum, records: Records<Value>, options: CallOptions, isCheckOnly: boolean) {
     this.#client = client;
     this.#records = records;
     this.#options = options;
+    this.#isCheckOnly = isCheckOnly;
   }
 
   async run(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
+    return this.#isCheckOnly ? this.#check(indexes) : this.#repair(indexes);
+  }
+
+  async #check(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
+    const snapshot = new ClientSnapshot(this.#client, this.#options);
+    const isEmpty = await hasNoRecords(snapshot, this.#records.prefix);
+    const states = await snapshot.getMany(indexes.map(({ stateKey }) => stateKey));
+    const notBuilt = indexes.filter((index, at) => !index.isBuilt(index.decodeState(states[at])) && !isEmpty);
+    await this.#scanRecords(indexes);
+    for (const index of indexes) await this.#checkEntries(index);
+    return { ...this.#result(), notBuilt: notBuilt.map(({ name }) => name) };
+  }
+
+  async #repair(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
     const builtBefore = await this.#fill(indexes).catch(async (error: unknown) => {
       if (!KvorumError.is(error, 'NO_SPACE')) throw error;
       // The stale entries may be what fills the store.
@@ -45,6 +74,10 @@ export class Reindexer<Value> {
       const mark = { put: index.stateKey, value: index.encodeState(index.builtState) };
       await this.#commit(index, hasDuplicates || builtBefore.has(index) ? [] : [mark]);
     }
+    return this.#result();
+  }
+
+  #result(): ReindexResult {
     const skipped = [...this.#reasonBySkippedId].map(([id, reason]) => ({ id, reason }));
     return { added: this.#added, removed: this.#removed, duplicates: this.#duplicates, skipped };
   }
@@ -53,10 +86,16 @@ export class Reindexer<Value> {
   async #fill(indexes: readonly DeclaredIndex<Value>[]): Promise<Set<DeclaredIndex<Value>>> {
     const builtBefore = new Set<DeclaredIndex<Value>>();
     for (const index of indexes) if (await this.#begin(index)) builtBefore.add(index);
+    await this.#scanRecords(indexes);
+    this.#isFilled = true;
+    return builtBefore;
+  }
+
+  async #scanRecords(indexes: readonly DeclaredIndex<Value>[]): Promise<void> {
     await this.#scan(this.#records.prefix, async (stored, snapshot) => {
+      this.#startRevision ??= snapshot.revision;
       for (const index of indexes) await this.#addMissing(index, stored, snapshot);
     });
-    return builtBefore;
   }
 
   /** Creates the state key if it is missing, and returns whether the index is built. */
@@ -91,10 +130,20 @@ export class Reindexer<Value> {
 
   /** The puts do not compare their records, so a busy record cannot delay them. At worst they add a stale entry. */
   async #addMissing(index: DeclaredIndex<Value>, batch: readonly Entry[], snapshot: ClientSnapshot): Promise<void> {
-    const keys = batch.flatMap((stored) => this.#entryKeyOf(index, stored) ?? []);
-    const existing = await snapshot.getMany(keys);
-    const puts = keys.filter((_, at) => existing[at] === undefined).map((put) => ({ put, value: '' }));
-    if (puts.length > 0) await this.#commit(index, puts);
+    const wanted = batch.flatMap((stored) => {
+      const key = this.#entryKeyOf(index, stored);
+      return key === undefined ? [] : [{ stored, key }];
+    });
+    const existing = await snapshot.getMany(wanted.map(({ key }) => key));
+    const missing = wanted.filter((_, at) => existing[at] === undefined);
+    if (missing.length === 0) return;
+    await this.#client.clock.sleep(rereadDelayMs, { signal: this.#options.signal });
+    const puts: { put: string; value: string }[] = [];
+    for (const { stored, key } of missing) {
+      if (this.#entryKeyOf(index, stored) === key) puts.push({ put: key, value: '' });
+      else this.#skipUnstable(index, stored.keyText.slice(this.#records.prefix.length));
+    }
+    if (puts.length > 0 && !this.#isCheckOnly) await this.#commit(index, puts);
     this.#added += puts.length;
   }
 
@@ -105,10 +154,36 @@ export class Reindexer<Value> {
       if (!Buffer.from(stored.keyText).equals(stored.key)) throw new Error('its id is not valid UTF-8');
       return index.entryKeyOf(record.id, record.value);
     } catch (error) {
-      if (this.#reasonBySkippedId.size < reportedMax)
-        this.#reasonBySkippedId.set(record.id, error instanceof Error ? error.message : String(error));
+      this.#skip(record.id, error instanceof Error ? error.message : String(error));
       return undefined;
     }
+  }
+
+  #skip(id: string, reason: string): void {
+    if (this.#reasonBySkippedId.size < reportedMax) this.#reasonBySkippedId.set(id, reason);
+  }
+
+  #skipUnstable(index: DeclaredIndex<Value>, id: string): void {
+    this.#skip(
+      id,
+      `its key in index ${index.name} changes from one read to the next; if a field has a default such as the current time, write the record again to store it`,
+    );
+  }
+
+  /** Finds keys that change slowly: the record is older than this run, yet lacks the entry that the run has given it. */
+  async #findUnstable(
+    index: DeclaredIndex<Value>,
+    stale: readonly ResolvedEntry<Value>[],
+    snapshot: ClientSnapshot,
+  ): Promise<void> {
+    const unchanged = stale.flatMap(({ id, record }) => {
+      const isUnchanged = record !== undefined && record.modRevision <= (this.#startRevision ?? 0);
+      const key = isUnchanged ? index.storedEntryKeyOf(record) : undefined;
+      return key === undefined ? [] : [{ id, key }];
+    });
+    const existing = await snapshot.getMany(unchanged.map(({ key }) => key));
+    // A drop also removes entries, but it makes the run fail.
+    for (const [at, { id }] of unchanged.entries()) if (existing[at] === undefined) this.#skipUnstable(index, id);
   }
 
   /** Deletes the stale entries, and returns whether a unique index has duplicates. */
@@ -124,7 +199,11 @@ export class Reindexer<Value> {
       index.decodeState(storedState);
       if (carried.length > 0) group = undefined;
       const stale = new Set(resolved.filter(({ entry, record }) => index.isStale(entry, record)));
-      await this.#removeStale(index, [...stale]);
+      if (this.#isCheckOnly) this.#removed += stale.size;
+      else {
+        if (this.#isFilled) await this.#findUnstable(index, [...stale], snapshot);
+        await this.#removeStale(index, [...stale]);
+      }
       for (const { entry, id, record } of index.isUnique ? resolved.filter((one) => !stale.has(one)) : []) {
         const key = record !== undefined && record.error === undefined ? index.key(record.value) : undefined;
         if (key === undefined) continue;

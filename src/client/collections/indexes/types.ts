@@ -1,6 +1,7 @@
 // The public types with which indexes are declared and queried.
 
 import type { Revision } from '../../../kv/commands.js';
+import type { CallOptions } from '../../options.js';
 import type { CollectionEntry } from '../entry.js';
 
 /** One part of an index key. Strings sort by code point, numbers and dates by value, and `false` before `true`. */
@@ -84,6 +85,15 @@ export interface IndexDuplicate {
   readonly ids: readonly string[];
 }
 
+/** The options of `reindex`. */
+export interface ReindexOptions extends CallOptions {
+  /**
+   * Writes nothing, and needs only the right to read. `added` and `removed` then count the missing and the stale entries,
+   * and `duplicates` covers only records that have an entry. Default false.
+   */
+  readonly checkOnly?: boolean | undefined;
+}
+
 /** The result of `reindex`. Each list ends after 1,000 items. */
 export interface ReindexResult {
   /** The number of missing entries that were written. */
@@ -92,6 +102,8 @@ export interface ReindexResult {
   readonly removed: number;
   /** A new unique index cannot be queried until its duplicates are corrected, and `reindex` has run again. */
   readonly duplicates: readonly IndexDuplicate[];
-  /** The records that could not be indexed, because their value or their index key is invalid. */
+  /** The records that could not be indexed, because their value or their index key is invalid, or that key changes between reads. */
   readonly skipped: readonly { readonly id: string; readonly reason: string }[];
+  /** Only with `checkOnly`: the names of the indexes that cannot be queried, because they have not been built. */
+  readonly notBuilt?: readonly string[];
 }

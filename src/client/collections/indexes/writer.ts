@@ -7,8 +7,9 @@ import { withKeyContext } from '../../call-errors.js';
 import type { Entry } from '../../entry.js';
 import { requireScopeControl } from '../../transactions/control.js';
 import type { PutExpiry, TransactionScope } from '../../transactions/types.js';
+import { readWithoutLocks } from '../lock-keys.js';
 import type { DeclaredIndex } from './layout.js';
-import { hasNoRecords, resolveEntries, scopeSnapshot, toRecord, type Records } from './snapshot.js';
+import { resolveEntries, scopeSnapshot, toRecord, type Records } from './snapshot.js';
 
 /** A validated value. */
 export interface EncodedRecord<Value> {
@@ -16,6 +17,9 @@ export interface EncodedRecord<Value> {
   /** The value as readers decode it. */
   readonly value: Value;
 }
+
+/** Buffers a prepared write if `accepts` returns true for the stored record, which is also the result. */
+export type PreparedWrite = (accepts?: (stored: Entry | undefined) => boolean) => Promise<Entry | undefined>;
 
 /** What a put has read of one index. */
 interface IndexChange<Value> {
@@ -27,6 +31,12 @@ interface IndexChange<Value> {
   readonly existing: readonly Entry[];
 }
 
+interface RecordPut {
+  readonly bytes: Uint8Array;
+  readonly expiry: PutExpiry | undefined;
+  readonly isNew: boolean;
+}
+
 export class IndexWriter<Value> {
   readonly #records: Records<Value>;
   readonly #indexes: readonly DeclaredIndex<Value>[];
@@ -36,21 +46,49 @@ export class IndexWriter<Value> {
     this.#indexes = indexes;
   }
 
-  /** Writes the record if `accepts` returns true for the stored one, which is also the result. */
-  async put(
+  /** Reads what the put needs. The result takes the writes into account that the transaction has buffered by then. */
+  async preparePut(
     scope: TransactionScope,
     id: string,
     { bytes, value }: EncodedRecord<Value>,
     expiry: PutExpiry | undefined,
-    accepts: (stored: Entry | undefined) => boolean = () => true,
-  ): Promise<Entry | undefined> {
+  ): Promise<PreparedWrite> {
+    const currentState = await this.#read(scope, id, value);
+    return async (accepts = () => true) => {
+      const { stored, changes } = currentState();
+      if (accepts(stored)) await this.#put(scope, id, { bytes, expiry, isNew: stored === undefined }, changes);
+      return stored;
+    };
+  }
+
+  async prepareDelete(scope: TransactionScope, id: string): Promise<PreparedWrite> {
+    const key = this.#records.prefix + id;
+    const currentEntries = await requireScopeControl(scope).readTogether([key], []);
+    return (accepts = () => true) => {
+      const stored = currentEntries().get(key)?.[0];
+      if (accepts(stored)) {
+        const record = toRecord(this.#records, stored);
+        scope.delete(key);
+        for (const index of this.#indexes) {
+          const entryKey = index.storedEntryKeyOf(record);
+          if (entryKey !== undefined) scope.delete(entryKey);
+        }
+      }
+      return Promise.resolve(stored);
+    };
+  }
+
+  async #put(
+    scope: TransactionScope,
+    id: string,
+    { bytes, expiry, isNew }: RecordPut,
+    changes: readonly IndexChange<Value>[],
+  ): Promise<void> {
     const { prefix } = this.#records;
-    const { stored, changes } = await this.#read(scope, id, value);
-    if (!accepts(stored)) return stored;
     const staleEntries: Entry[] = [];
     for (const change of changes) staleEntries.push(...(await this.#claim(scope, id, change)));
-    const mayBeFirst = stored === undefined && changes.some(({ isBuilt }) => !isBuilt);
-    const isFirst = mayBeFirst && (await hasNoRecords(scopeSnapshot(scope), prefix));
+    const mayBeFirst = isNew && changes.some(({ isBuilt }) => !isBuilt);
+    const isFirst = mayBeFirst && (await this.#isEmpty(scope));
     scope.put(prefix + id, bytes, expiry);
     for (const { key } of staleEntries) scope.delete(key);
     for (const { index, isBuilt, oldKey, newKey, existing } of changes) {
@@ -58,25 +96,14 @@ export class IndexWriter<Value> {
       if (newKey !== undefined && !existing.some(({ keyText }) => keyText === newKey)) scope.put(newKey, '');
       if (isFirst && !isBuilt) scope.put(index.stateKey, index.encodeState(index.builtState));
     }
-    return stored;
   }
 
-  /** Like `put`. */
-  async delete(
-    scope: TransactionScope,
-    id: string,
-    accepts: (stored: Entry | undefined) => boolean = () => true,
-  ): Promise<Entry | undefined> {
-    const key = this.#records.prefix + id;
-    const stored = await scope.get(key);
-    if (!accepts(stored)) return stored;
-    const record = toRecord(this.#records, stored);
-    scope.delete(key);
-    for (const index of this.#indexes) {
-      const entryKey = index.storedEntryKeyOf(record);
-      if (entryKey !== undefined) scope.delete(entryKey);
-    }
-    return stored;
+  /** Only an empty collection is compared. Otherwise an insert would conflict with the writes of the first records. */
+  async #isEmpty(scope: TransactionScope): Promise<boolean> {
+    const { prefix } = this.#records;
+    const [first] = await readWithoutLocks((limit) => requireScopeControl(scope).peekKeys(prefix, limit), 1);
+    if (first === undefined) requireScopeControl(scope).requireStillEmpty(prefix);
+    return first === undefined;
   }
 
   /** Reads all that a put usually needs, in one request. */
@@ -84,26 +111,31 @@ export class IndexWriter<Value> {
     scope: TransactionScope,
     id: string,
     value: Value,
-  ): Promise<{ stored: Entry | undefined; changes: IndexChange<Value>[] }> {
+  ): Promise<() => { stored: Entry | undefined; changes: IndexChange<Value>[] }> {
+    const control = requireScopeControl(scope);
     const keys = [this.#records.prefix + id];
     const prefixes: string[] = [];
     const planned = this.#indexes.map((index) => {
       const newKey = index.entryKeyOf(id, value);
       const target = index.isUnique ? newKey?.slice(0, -id.length) : newKey;
+      control.addIndex(index.stateKey, index.entryPrefix);
       keys.push(index.stateKey);
       if (target !== undefined) (index.isUnique ? prefixes : keys).push(target);
       return { index, newKey, target };
     });
-    const found = await requireScopeControl(scope).readTogether(keys, prefixes);
-    const stored = found.get(this.#records.prefix + id)?.[0];
-    const record = toRecord(this.#records, stored);
-    const changes = planned.flatMap(({ index, newKey, target }) => {
-      const state = index.decodeState(found.get(index.stateKey)?.[0]);
-      if (state === 'drop') return [];
-      const existing = found.get(target ?? '') ?? [];
-      return [{ index, isBuilt: index.isBuilt(state), oldKey: index.storedEntryKeyOf(record), newKey, existing }];
-    });
-    return { stored, changes };
+    const currentEntries = await control.readTogether(keys, prefixes);
+    return () => {
+      const found = currentEntries();
+      const stored = found.get(this.#records.prefix + id)?.[0];
+      const record = toRecord(this.#records, stored);
+      const changes = planned.flatMap(({ index, newKey, target }) => {
+        const state = index.decodeState(found.get(index.stateKey)?.[0]);
+        if (state === 'drop') return [];
+        const existing = found.get(target ?? '') ?? [];
+        return [{ index, isBuilt: index.isBuilt(state), oldKey: index.storedEntryKeyOf(record), newKey, existing }];
+      });
+      return { stored, changes };
+    };
   }
 
   /** Throws if another record has the new key of a unique index. Otherwise, it returns the stale entries with that key. */

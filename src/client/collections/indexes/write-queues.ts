@@ -1,0 +1,92 @@
+// Runs one client's indexed writes of a record in the order of their calls. Each is a transaction of its own, so a later
+// one could otherwise commit first, and be overwritten by the retry of an earlier one.
+
+import type { ByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
+import * as check from '../../arguments.js';
+import { withKeyContext } from '../../call-errors.js';
+import type { ClientEngine } from '../../engine/engine.js';
+import { refusalError } from '../../engine/failures.js';
+import { queuedUpdateCallsMax } from '../../engine/limits.js';
+import type { CallOptions } from '../../options.js';
+import { timeLeftMs, WaitScope } from '../../wait-scope.js';
+
+export interface QueuedWrite extends CallOptions {
+  /** Names the call in errors. */
+  readonly operation: string;
+  readonly key: ByteString;
+  /** The size of the value that the write holds while it waits. */
+  readonly bytes: number;
+}
+
+const waitingBytesMax = 256 * 1_048_576;
+
+export class WriteQueues {
+  readonly #engine: ClientEngine;
+  readonly #defaultTimeoutMs: number;
+  /** For each key with a running write, the functions that start the waiting ones, in arrival order. */
+  readonly #waitersByKey = new Map<ByteString, Set<() => void>>();
+  #waiterCount = 0;
+  #waitingBytes = 0;
+
+  constructor(engine: ClientEngine, defaultTimeoutMs: number) {
+    this.#engine = engine;
+    this.#defaultTimeoutMs = defaultTimeoutMs;
+  }
+
+  /** Calls `send` with the time that is left when the earlier writes of the key have ended. */
+  async run<T>(write: QueuedWrite, send: (timeoutMs: number) => Promise<T>): Promise<T> {
+    const { key, operation } = write;
+    const timeoutMs = check.checkTimeout(write.timeoutMs, this.#defaultTimeoutMs);
+    const deadlineMs = this.#engine.nowMs() + timeoutMs;
+    const waiters = this.#waitersByKey.get(key);
+    if (waiters === undefined) this.#waitersByKey.set(key, new Set());
+    else {
+      const error = this.#findLimitError(write) ?? (await this.#wait(waiters, write, timeoutMs));
+      if (error !== undefined) throw withKeyContext(operation, key, error);
+    }
+    try {
+      return await send(waiters === undefined ? timeoutMs : timeLeftMs(deadlineMs, this.#engine.nowMs()));
+    } finally {
+      const [startNext] = this.#waitersByKey.get(key) ?? [];
+      if (startNext === undefined) this.#waitersByKey.delete(key);
+      else startNext();
+    }
+  }
+
+  #findLimitError({ bytes }: QueuedWrite): KvorumError | undefined {
+    if (this.#waiterCount < queuedUpdateCallsMax && this.#waitingBytes + bytes <= waitingBytesMax) return undefined;
+    const message = `${this.#waiterCount} indexed writes of this client with ${this.#waitingBytes} bytes are already queued, and the limits are ${queuedUpdateCallsMax} and ${waitingBytesMax}; wait for some to finish`;
+    return refusalError(message, { details: { writesWaitingMax: queuedUpdateCallsMax, waitingBytesMax } });
+  }
+
+  /** Resolves with `undefined` when the write may run, or with the error that ended its wait. */
+  #wait(waiters: Set<() => void>, { signal, bytes }: QueuedWrite, timeoutMs: number): Promise<KvorumError | undefined> {
+    const engine = this.#engine;
+    const scope = new WaitScope();
+    const errorOf = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', what: string, cause?: unknown): KvorumError =>
+      new KvorumError(code, `${what} while the write waited for earlier ones of the record; nothing was changed`, {
+        cause,
+      });
+    scope.endOnAbort(check.checkSignal(signal), (cause) => errorOf('ABORTED', 'the call was aborted', cause));
+    const cancelDeadline = engine.setDeadline(engine.nowMs() + timeoutMs, (isClosed) =>
+      scope.stop(isClosed ? errorOf('CLOSED', 'the client was closed') : errorOf('TIMEOUT', `${timeoutMs} ms passed`)),
+    );
+    return new Promise((resolve) => {
+      const end = (error?: KvorumError): void => {
+        waiters.delete(end);
+        this.#waiterCount--;
+        this.#waitingBytes -= bytes;
+        cancelDeadline();
+        scope.close();
+        engine.endCallerWait();
+        resolve(error);
+      };
+      waiters.add(end);
+      this.#waiterCount++;
+      this.#waitingBytes += bytes;
+      engine.beginCallerWait();
+      scope.onEnd(end);
+    });
+  }
+}

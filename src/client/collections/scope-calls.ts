@@ -1,0 +1,91 @@
+// Orders the asynchronous calls of collections within one transaction, and fails the transaction if a write was
+// refused and nothing handles that refusal. A synchronous write needs neither, because it throws at once.
+
+import * as check from '../arguments.js';
+import { requireScopeControl } from '../transactions/control.js';
+import type { TransactionScope } from '../transactions/types.js';
+
+/** The end of the latest write of each transaction, while that write is pending. These promises never reject. */
+const lastWriteByScope = new WeakMap<TransactionScope, Promise<void>>();
+
+const ignore = (): void => undefined;
+
+/** Starts `read` once the transaction's earlier writes are buffered, so that it sees them. */
+export function readInOrder<T>(scope: TransactionScope, read: () => Promise<T>): Promise<T> {
+  return lastWriteByScope.get(scope)?.then(read) ?? read();
+}
+
+/**
+ * Runs a write in two phases. `prepare` starts at once, so the reads of concurrent writes share their round trip. The
+ * function that it returns runs after all earlier writes, because two puts would otherwise miss each other's entries.
+ */
+export function writeInOrder<T>(scope: TransactionScope, prepare: () => Promise<() => T | Promise<T>>): Promise<T> {
+  const write: WriteState = { isPending: true, isObserved: false };
+  try {
+    requireScopeControl(scope).verifyBeforeCommit(() => verify(write));
+  } catch (error) {
+    return Promise.reject(error as Error);
+  }
+  const earlier = lastWriteByScope.get(scope);
+  const run = async (): Promise<T> => {
+    try {
+      const apply = await prepare().finally(() => earlier);
+      return await apply();
+    } catch (error) {
+      write.failure = { error };
+      throw error;
+    } finally {
+      write.isPending = false;
+      if (lastWriteByScope.get(scope) === end) lastWriteByScope.delete(scope);
+    }
+  };
+  const done = run();
+  const end = done.then(ignore, ignore);
+  lastWriteByScope.set(scope, end);
+  const observed = ObservedPromise.of(done, write);
+  // The transaction reports a refusal that nothing handles, so it must not also end the process.
+  void Promise.prototype.then.call(observed, undefined, ignore);
+  return observed;
+}
+
+interface WriteState {
+  isPending: boolean;
+  /** Whether the write is awaited, or has a handler for its rejection. */
+  isObserved: boolean;
+  failure?: { readonly error: unknown };
+}
+
+function verify({ isPending, isObserved, failure }: WriteState): void {
+  if (failure !== undefined && !isObserved) throw failure.error;
+  if (!isPending) return;
+  throw check.invalidArgumentError(
+    'a write of a collection was still pending at the end of its transaction; await every call on in(tx); nothing was changed',
+  );
+}
+
+/** Records whether its rejection has a handler. It is a subclass because `await` bypasses the `then` of a plain promise. */
+class ObservedPromise<T> extends Promise<T> {
+  static override readonly [Symbol.species] = Promise;
+  #write: WriteState | undefined;
+
+  static of<T>(source: Promise<T>, write: WriteState | undefined): Promise<T> {
+    const promise = new ObservedPromise<T>((resolve, reject) => void source.then(resolve, reject));
+    promise.#write = write;
+    return promise;
+  }
+
+  override then<Fulfilled = T, Rejected = never>(
+    onFulfilled?: ((value: T) => Fulfilled | PromiseLike<Fulfilled>) | null,
+    onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
+  ): Promise<Fulfilled | Rejected> {
+    const next = super.then(onFulfilled, onRejected);
+    if (typeof onRejected !== 'function') return ObservedPromise.of(next, this.#write);
+    if (this.#write !== undefined) this.#write.isObserved = true;
+    return next;
+  }
+
+  /** `finally` passes the rejection on, so it does not count as a handler. */
+  override finally(onFinally?: (() => void) | null): Promise<T> {
+    return ObservedPromise.of(super.then().finally(onFinally), this.#write);
+  }
+}

@@ -1,0 +1,44 @@
+// The part of `update` inside a transaction that plain and indexed collections share.
+
+import * as check from '../arguments.js';
+import { Entry } from '../entry.js';
+import type { UpdateOptions } from '../options.js';
+import { requireScopeControl } from '../transactions/control.js';
+import type { PutExpiry, TransactionScope } from '../transactions/types.js';
+import type { CollectionEntry } from './entry.js';
+
+export type UpdateRecord<Value, Input> = (entry: CollectionEntry<Value> | undefined) => Input | undefined;
+
+export interface ScopeUpdate<Value, Input> {
+  readonly key: string;
+  readonly fn: UpdateRecord<Value, Input>;
+  readonly options: Pick<UpdateOptions, 'ttlMs'> | undefined;
+  entryOf(stored: Entry): CollectionEntry<Value>;
+  encode(value: Input, before: Entry | undefined): Uint8Array;
+  put(bytes: Uint8Array, expiry: PutExpiry): void | Promise<unknown>;
+}
+
+/** Reads the record. The returned function changes it, and returns it as the transaction then sees it. */
+export async function prepareUpdate<Value, Input>(
+  scope: TransactionScope,
+  update: ScopeUpdate<Value, Input>,
+): Promise<() => Promise<CollectionEntry<Value> | undefined>> {
+  const { key, fn } = update;
+  check.checkUpdateFunction(fn);
+  const { ttlMs } = check.copyOptions(update.options ?? {}, 'update in a transaction', ['ttlMs']);
+  const currentEntries = await requireScopeControl(scope).readTogether([key], []);
+  return async () => {
+    const before = currentEntries().get(key)?.[0];
+    const entry = before && update.entryOf(before);
+    const input = fn(entry);
+    if (input === undefined) return entry;
+    if (input instanceof Promise) check.checkUpdateResult(input);
+    const value = update.encode(input, before);
+    // An entry that this transaction has written does not show its lease.
+    const mayHaveLease = before !== undefined && (before.leaseId > 0 || before.modRevision === 0);
+    await update.put(value, ttlMs === undefined && mayHaveLease ? { keepLease: true } : { ttlMs });
+    const { createRevision = 0, version = 0, modRevision } = before ?? {};
+    const meta = { createRevision, modRevision: 0, version: modRevision === 0 ? version : version + 1, leaseId: 0 };
+    return update.entryOf(new Entry({ key: check.checkKey(key), value, ...meta }));
+  };
+}

@@ -1,0 +1,88 @@
+// Knows which keys of an attempt only maintain indexes, so that they change neither how the transaction is retried nor
+// how much of the quota's reserve it may use. The leader infers that share from the shape of a commit
+// (`server/resources/quota-reserve.ts`): it would take a compare of an index key for a fence, and the deletion of an
+// entry for a write that frees space.
+
+import type { ByteString } from '../../base/bytes.js';
+import { indexMarker, type Compare, type TransactionStep } from '../../kv/commands.js';
+import type { WriteBuffer } from './write-buffer.js';
+
+/** Up to this size, the leader admits writes with a lease to the reserve. */
+const smallLeasedWriteBytesMax = 1_024;
+/** What the quota counts for a key in addition to its name and value. */
+const keyOverheadBytes = 64;
+
+export interface CommitDescription {
+  readonly compare: readonly Compare[];
+  readonly buffer: WriteBuffer;
+  /** The steps that the kit adds to the buffered writes. */
+  readonly extraSteps: readonly TransactionStep[];
+  /** The size of the value of each existing key that was read. */
+  readonly valueBytesByKey: ReadonlyMap<ByteString, number>;
+  readonly hasGuard: boolean;
+}
+
+export class IndexUpkeep {
+  readonly #entryPrefixByStateKey = new Map<ByteString, ByteString>();
+  readonly #emptyPrefixes = new Set<ByteString>();
+
+  addIndex(stateKey: ByteString, entryPrefix: ByteString): void {
+    this.#entryPrefixByStateKey.set(stateKey, entryPrefix);
+  }
+
+  addEmptyPrefix(prefix: ByteString): void {
+    this.#emptyPrefixes.add(prefix);
+  }
+
+  /** Whether all writers of a collection read this key, which changes too rarely for their retries to conflict again. */
+  isSharedByAllWriters(key: ByteString): boolean {
+    return this.#entryPrefixByStateKey.has(key) || this.#emptyPrefixes.has(key);
+  }
+
+  /**
+   * Returns equivalent compares, with which the commit gets no more of the reserve than it would without indexes.
+   * Returns `undefined` if the caller's own writes are entitled to the reserve, which their entries then need too.
+   */
+  comparesWithoutReserve(commit: CommitDescription): Compare[] | undefined {
+    const [stateKey] = this.#entryPrefixByStateKey.keys();
+    if (stateKey === undefined || this.#mayUseReserve(commit)) return undefined;
+    const compares = commit.hasGuard ? commit.compare : commit.compare.flatMap((one) => this.#withoutFence(one));
+    return [...compares, { ...indexMarker, of: stateKey }];
+  }
+
+  #mayUseReserve({ buffer, extraSteps, valueBytesByKey }: CommitDescription): boolean {
+    if (extraSteps.some(mayDelete)) return true;
+    let growthBytes = 0;
+    let areAllLeased = buffer.stampedPuts.length === 0;
+    for (const { prefix, value } of buffer.stampedPuts) growthBytes += prefix.length + value.length + keyOverheadBytes;
+    for (const [key, write] of buffer.writes) {
+      if (this.#isIndexKey(key)) continue;
+      if (write.kind === 'delete') return true;
+      const valueBytes = write.kind === 'put' ? write.value.length : 0;
+      const storedBytes = valueBytesByKey.get(key);
+      growthBytes += storedBytes === undefined ? key.length + valueBytes + keyOverheadBytes : valueBytes - storedBytes;
+      areAllLeased &&= write.expiry !== undefined && 'leaseId' in write.expiry;
+    }
+    return growthBytes <= 0 || (areAllLeased && growthBytes <= smallLeasedWriteBytesMax);
+  }
+
+  #withoutFence(compare: Compare): Compare[] {
+    const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
+    if (!isFence || typeof compare.of !== 'string' || !this.#isIndexKey(compare.of)) return [compare];
+    return [
+      { ...compare, relation: '>', number: compare.number - 1 },
+      { ...compare, relation: '<', number: compare.number + 1 },
+    ];
+  }
+
+  #isIndexKey(key: ByteString): boolean {
+    for (const [stateKey, entryPrefix] of this.#entryPrefixByStateKey)
+      if (key === stateKey || key.startsWith(entryPrefix)) return true;
+    return false;
+  }
+}
+
+function mayDelete(step: TransactionStep): boolean {
+  if (step.kind === 'transaction') return step.success.some(mayDelete) || step.failure.some(mayDelete);
+  return step.kind === 'delete' || step.kind === 'deleteRange';
+}

@@ -1,0 +1,230 @@
+// Adding an index does not change how a collection's writes behave: their results, order, waits and refusals.
+
+import fc from 'fast-check';
+import { describe, expect, test, vi } from 'vitest';
+import type { Kvorum, KvorumError } from '../../../src/client/index.js';
+import { log, task } from '../../../src/kit/index.js';
+import { testCluster } from '../../../src/sim/index.js';
+import { errorOf } from '../../errors.js';
+import { iterations } from '../../iterations.js';
+import { watchUnhandled, withCluster } from '../../sim/test-cluster-fixture.js';
+import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
+
+watchUnhandled();
+
+const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
+const invalid = { email: 5 } as never;
+
+describe('compared with a plain collection', () => {
+  const call = fc.record({
+    kind: fc.constantFrom('put', 'put', 'delete', 'setTtl', 'update', 'transact'),
+    id: fc.constantFrom('1', '1', '2'),
+    age: fc.constantFrom(1, 2, 3, 'invalid'),
+    options: fc.constantFrom<object>({}, {}, { ifAbsent: true }, { previous: true }, { keepLease: true }),
+    hasLostGuard: fc.constantFrom(false, false, false, true),
+    pauseMs: fc.nat(3),
+  });
+  type Call = typeof call extends fc.Arbitrary<infer Value> ? Value : never;
+
+  function perform(kv: Kvorum, users, { kind, id, age, options, hasLostGuard }: Call): Promise<unknown> {
+    const value = { email: id, team: 'a', age };
+    const guard = hasLostGuard ? { key: 'lock', token: 1 } : undefined;
+    const addAge = (user) => user && { ...user.value, age: user.value.age + age };
+    const calls = {
+      put: () => users.put(id, value, { ...options, guard }),
+      delete: () => users.delete(id, { previous: 'previous' in options, guard }),
+      setTtl: () => users.setTtl(id, age === 1 ? null : 3_600_000),
+      update: () => users.update(id, addAge, { guard }),
+      transact: () =>
+        kv.transact((tx) =>
+          Promise.all([users.in(tx).put(id, value), users.in(tx).update(id, addAge)]).then(([, user]) => user),
+        ),
+    };
+    return calls[kind]().then(
+      (result) => [result?.deleted, result?.value, result?.previous?.value, result === undefined],
+      (error) => [error.name, error.code, error.outcome, error.details.key],
+    );
+  }
+
+  /** A plain collection orders updates only among themselves, and a write may overtake one that waits for a lease or a read. */
+  const orderOf = ({ kind, options }: Call): string | undefined =>
+    kind === 'update'
+      ? 'updates'
+      : (kind === 'put' || kind === 'delete') && !('keepLease' in options)
+        ? 'writes'
+        : undefined;
+
+  async function outcomesOf(open: (kv: Kvorum) => any, calls: Call[]): Promise<unknown[]> {
+    await using cluster = await testCluster({ nodes: 1, roundTripMs: 2 });
+    const kv = cluster.client();
+    const users = open(kv);
+    const outcomes: Promise<unknown>[] = [];
+    for (const [at, one] of calls.entries()) {
+      if (at > 0 && (orderOf(one) === undefined || orderOf(one) !== orderOf(calls[at - 1])))
+        await Promise.all(outcomes);
+      outcomes.push(perform(kv, users, one));
+      await kv.clock.sleep(one.pauseMs);
+    }
+    const results = await Promise.all(outcomes);
+    const records = await users.range().all();
+    if ('reindex' in users) expect(await users.reindex({ checkOnly: true })).toMatchObject({ added: 0, removed: 0 });
+    return [results, records.map(({ id, value, stored }) => [id, value, stored.version, stored.leaseId > 0])];
+  }
+
+  test('the same calls have the same outcomes', async () => {
+    const property = fc.asyncProperty(fc.array(call, { minLength: 20, maxLength: 30 }), async (calls) => {
+      expect(await outcomesOf(indexedUsers, calls)).toEqual(await outcomesOf(plainUsers, calls));
+    });
+    await fc.assert(property, { numRuns: iterations(300, 12), seed: 1, endOnFailure: true });
+  });
+});
+
+describe('the writes of one id', () => {
+  test('apply in the order of their calls, across the collection objects of a client', () =>
+    withCluster(async (kv) => {
+      const users = () => indexedUsers(kv);
+      const results = await Promise.allSettled([
+        users().put('1', { email: 'first' }, { ttlMs: 60_000 }),
+        users().put('1', { email: 'refused' }, { ifAbsent: true }),
+        users().delete('1'),
+        users().put('1', { email: 'a' }),
+        users().update('1', (user) => ({ email: `${user?.value.email}b` })),
+        users().setTtl('1', 60_000),
+      ]);
+      expect(results.flatMap(({ status }, at) => (status === 'rejected' ? [at] : []))).toEqual([1]);
+      expect((await users().getBy('email', 'ab'))?.stored.leaseId).toBeGreaterThan(0);
+    }));
+
+  test('stop waiting at a timeout, an abort, the limit of the queue and close', async () => {
+    await using cluster = await testCluster({ nodes: 1, roundTripMs: 100 });
+    const kv = cluster.client();
+    const users = indexedUsers(kv);
+    const controller = new AbortController();
+    const first = users.put('1', { email: 'a' });
+    const [timedOut, aborted] = [{ timeoutMs: 1 }, { signal: controller.signal }].map((options) =>
+      errorOf(users.put('1', { email: 'never' }, options)),
+    );
+    const last = users.update('1', (user) => ({ email: `${user?.value.email}b` }));
+    controller.abort();
+    const unsent = { outcome: 'none', message: expect.stringContaining('waited for earlier ones') };
+    expect(await aborted).toMatchObject({ ...unsent, code: 'ABORTED', details: { operation: 'put', key: 'users/1' } });
+    expect(await timedOut).toMatchObject({ ...unsent, code: 'TIMEOUT' });
+    await first;
+    expect((await last)?.value.email).toBe('ab');
+
+    const queued = upTo(10_001).map(() => users.delete('1').catch((error: KvorumError) => error.code));
+    expect(await errorOf(users.delete('1'))).toMatchObject({ code: 'OVERLOADED', outcome: 'none' });
+    await kv.close();
+    expect(new Set(await Promise.all(queued))).toEqual(new Set(['CLOSED']));
+  });
+});
+
+test.for(['empty', 'not built', 'built', 'being built', 'being dropped', 'in one transaction'])(
+  'writes of different ids do not wait for each other: %s',
+  async (state) => {
+    await using cluster = await testCluster({ roundTripMs: 100 });
+    const kv = cluster.client({ timeoutMs: 60_000 });
+    const users = indexedUsers(kv);
+    if (state !== 'empty') await plainUsers(kv).put('z', { email: 'z' });
+    if (state === 'built' || state === 'being dropped') await users.reindex();
+    await kv.put('session', '');
+    const putOf = (at: number) => [String(at), { email: String(at), team: 'a' }] as const;
+    const startMs = kv.clock.nowMs();
+    // This write arrives between the reads and the commits of the burst.
+    const newState = { 'being built': 'building users/', 'being dropped': 'drop users/' }[state];
+    const change = newState && kv.clock.sleep(20).then(() => kv.put('users-by/team.state', newState));
+    await (state === 'in one transaction'
+      ? kv.transact((tx) => Promise.all(upTo(40).map((at) => users.in(tx).put(...putOf(at)))))
+      : Promise.all([change, ...upTo(40).map((at) => users.put(...putOf(at)))]));
+    expect(kv.clock.nowMs() - startMs).toBeLessThan(2_000);
+    expect(await kv.count({ prefix: 'users-by/email/' })).toBeGreaterThanOrEqual(40);
+  },
+);
+
+describe('a refused write in a transaction', () => {
+  const refusals = {
+    'an invalid value': (users) => users.put('2', invalid),
+    'a duplicate': (users) => users.put('2', { email: 'a' }),
+    'an invalid id': (users) => users.delete(''),
+    'an update': (users) => users.update('1', () => invalid),
+  };
+
+  test.for(Object.keys(refusals))('fails it unless it is caught: %s', (name) =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      await users.put('1', { email: 'a' });
+      const run = (handle: (refused: Promise<unknown>) => unknown) =>
+        kv.transact(async (tx) => {
+          const refused = refusals[name](users.in(tx));
+          await users.in(tx).get('1');
+          await handle(refused);
+          tx.put('stock', 'taken');
+        });
+      const error = await errorOf(run(() => undefined));
+      expect(await kv.get('stock')).toBeUndefined();
+      await run(async (refused) => expect((await errorOf(refused)).message).toBe(error.message));
+      expect([await kv.count({ prefix: 'stock' }), await users.count()]).toEqual([1, 1]);
+    }),
+  );
+
+  test('fails it if the function returns at once, or only passes the refusal on', () =>
+    withCluster(async (kv) => {
+      const passedOn: Promise<unknown>[] = [];
+      for (const chain of [(put) => put, (put) => put.then(vi.fn()), (put) => put.finally(vi.fn())]) {
+        const done = kv.transact((tx) => {
+          passedOn.push(chain(indexedUsers(kv).in(tx).put('1', invalid)));
+          // This handler does not count, because it bypasses the promise's own `then`.
+          void Promise.prototype.then.call(passedOn.at(-1), undefined, () => undefined);
+          tx.put('stock', 'taken');
+        });
+        await expect(done).rejects.toThrow('put users/1: email');
+      }
+      expect(await kv.count()).toBe(0);
+    }));
+
+  test("fails only its own event in a follower's batch", () =>
+    withCluster(async (kv, cluster) => {
+      const events = log(kv, 'events/', { Joined: User });
+      for (const email of ['a', 'bad']) await events.publish({ type: 'Joined', data: { email } });
+      const errors: Error[] = [];
+      const follower = events.follow('users', {
+        async Joined({ data }, { tx }) {
+          void indexedUsers(kv)
+            .in(tx)
+            .put(data.email, data.email === 'bad' ? invalid : data);
+          await plainUsers(kv).in(tx).get('any');
+          tx.put(`seen/${data.email}`, '');
+        },
+      });
+      follower.on('error', (error) => errors.push(error));
+      await cluster.waitFor(() => errors.length > 0);
+      expect(errors[0]?.message).toContain('put users/bad: email');
+      expect((await kv.range({ prefix: 'seen/' }).all()).map(({ keyText }) => keyText)).toEqual(['seen/a']);
+    }));
+
+  test('fails the attempt of a task', () =>
+    withCluster(async (kv) => {
+      const queue = task(kv, 'tasks/', { input: User, attempts: 1 });
+      queue.work((_, { tx }) => void indexedUsers(kv).in(tx).put('1', invalid)).on('error', vi.fn());
+      await expect((await queue.start({ email: 'a' })).result()).rejects.toThrow('put users/1: email');
+    }));
+});
+
+test.for([plainUsers, indexedUsers])('update in a transaction sees earlier writes, and keeps the TTL: %#', (open) =>
+  withCluster(async (kv) => {
+    const users = open(kv);
+    await users.put('1', { email: 'a' }, { ttlMs: 60_000 });
+    const older = (user) => user && { ...user.value, age: user.value.age + 1 };
+    const updated = await kv.transact((tx) => Promise.all(['1', '1', '2'].map((id) => users.in(tx).update(id, older))));
+    expect(updated.map((user) => user?.value.age)).toEqual([1, 2, undefined]);
+    await kv.transact((tx) => users.in(tx).update('3', () => ({ email: 'c' }), { ttlMs: 1_000 }));
+    await expect(kv.transact((tx) => users.in(tx).update('1', async () => invalid))).rejects.toThrow('not a promise');
+    await expect(kv.transact((tx) => void users.in(tx).update('1', older))).rejects.toThrow('await every call');
+    await kv.clock.sleep(5_000);
+    expect(idsOf(await users.range().all())).toEqual(['1']);
+    expect(await users.get('1')).toMatchObject({
+      value: { age: 2 },
+      stored: { leaseId: expect.toSatisfy((id) => id > 0) },
+    });
+  }),
+);
