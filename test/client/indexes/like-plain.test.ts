@@ -54,7 +54,10 @@ describe('compared with a plain collection', () => {
         ? 'writes'
         : undefined;
 
-  async function outcomesOf(open: (kv: Kvorum) => any, calls: Call[]): Promise<unknown[]> {
+  async function outcomesOf(
+    open: (kv: Kvorum) => ReturnType<typeof plainUsers | typeof indexedUsers>,
+    calls: Call[],
+  ): Promise<unknown[]> {
     await using cluster = await testCluster({ nodes: 1, roundTripMs: 2 });
     const kv = cluster.client();
     const users = open(kv);
