@@ -176,6 +176,8 @@ class TransactCall<T> implements TransactContext {
   }
 
   async #waitToRetry(attempts: number): Promise<void> {
+    // Only the state of an index has changed, so the retries will not conflict with each other.
+    if (attempts === 1 && this.#lastConflict?.contendedKeys.length === 0) return;
     const keys = this.#lastConflict?.contendedKeys ?? [];
     if (this.#queuePermit?.keepAfterConflict(keys, this.#lastAttemptMs) !== true)
       this.#queuePermit = await this.#queues.acquire(keys, this.#lastAttemptMs, this.waitScope);

@@ -75,7 +75,14 @@ describe('compared with a plain collection', () => {
   }
 
   test('the same calls have the same outcomes', async () => {
-    const property = fc.asyncProperty(fc.array(call, { minLength: 20, maxLength: 30 }), async (calls) => {
+    const bursts = [undefined, 'writes', 'updates'].map((order) =>
+      fc.array(
+        call.filter((one) => order === undefined || orderOf(one) === order),
+        { minLength: 6, maxLength: 10 },
+      ),
+    );
+    const property = fc.asyncProperty(fc.array(fc.oneof(...bursts), { minLength: 3, maxLength: 4 }), async (groups) => {
+      const calls = groups.flat();
       expect(await outcomesOf(indexedUsers, calls)).toEqual(await outcomesOf(plainUsers, calls));
     });
     await fc.assert(property, { numRuns: iterations(300, 12), seed: 1, endOnFailure: true });
@@ -139,7 +146,7 @@ test.for(['empty', 'not built', 'built', 'being built', 'being dropped', 'in one
     await (state === 'in one transaction'
       ? kv.transact((tx) => Promise.all(upTo(40).map((at) => users.in(tx).put(...putOf(at)))))
       : Promise.all([change, ...upTo(40).map((at) => users.put(...putOf(at)))]));
-    expect(kv.clock.nowMs() - startMs).toBeLessThan(2_000);
+    expect(kv.clock.nowMs() - startMs).toBeLessThan(1_000);
     expect(await kv.count({ prefix: 'users-by/email/' })).toBeGreaterThanOrEqual(40);
   },
 );
