@@ -7,9 +7,11 @@ import type { Outcome, Period, PlannedKey } from '../../src/revert/decision.js';
 import { spansOfPrefixes } from '../../src/revert/plan.js';
 import { prepareRevert, Tally } from '../../src/revert/revert.js';
 import { RevertStore } from '../../src/revert/store.js';
+import { allowLargeValue } from '../../src/client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../src/client/index.js';
 import { log, once, service } from '../../src/kit/index.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { accessWorld, readWrite } from '../access/world.js';
 import { iterations } from '../iterations.js';
 import { compactAll } from '../kit/faults.js';
 import { added, schemas } from '../kit/log-fixture.js';
@@ -30,8 +32,8 @@ async function plan(kv: KvorumClient, period: Period, prefixes = ['a/']) {
   const store = new RevertStore(kv);
   const keys: PlannedKey[] = [];
   const storage = { append: async (some: readonly PlannedKey[]) => void keys.push(...some), read: () => keys };
-  const planRevision = await revisionOf(kv);
   const spans = spansOfPrefixes(prefixes);
+  const planRevision = await store.currentRevision(spans[0]?.start ?? '');
   const kit = await prepareRevert(store, { spans, period, planRevision, storage, tally: new Tally() });
   const unverified = new Set<string>();
   const apply = async (): Promise<Record<string, Outcome>> => {
@@ -164,15 +166,23 @@ describe('a revert', () => {
   test('handles the largest keys and values, and skips kvorum/', () =>
     withClient(async (kv) => {
       const keys = Array.from({ length: 9 }, (_, at) => `k${at}`.padEnd(4_096, 'x'));
-      for (const key of keys) await kv.put(key, 'o'.repeat(1_048_576));
+      for (const key of keys) await kv.batch([{ put: key, value: allowLargeValue(Buffer.alloc(1_572_864)) }]);
       const period = await during(kv, async () => {
         await kv.delete({ prefix: 'k' });
         for (const key of ['kvorum/mirror', 'kvorum0']) await kv.put(key, 'new');
       });
       await revert(kv, period, ['k']);
       const found = (await kv.range().all()).map(({ keyText, value }) => [keyText, value.length]);
-      expect(found).toEqual([...keys.map((key) => [key, 1_048_576]), ['kvorum/mirror', 3]]);
+      expect(found).toEqual([...keys.map((key) => [key, 1_572_864]), ['kvorum/mirror', 3]]);
     }));
+
+  test("needs only the rights to its prefix, also for another user's TTL", async () => {
+    const { admin, user } = await accessWorld({ nodes: 1 });
+    const { kv } = await user('ada', readWrite('a/e/'));
+    await admin.put('a/e/1', 'old', { ttlMs: 100_000 });
+    const period = await during(admin, () => admin.delete('a/e/1'));
+    expect(await revert(kv, period, ['a/e/'])).toEqual({ 'a/e/1': 'restore' });
+  });
 
   test('recognizes the logs, queues and services that the period changed, also if they are gone', () =>
     withClient(async (kv) => {
@@ -245,7 +255,7 @@ test.for(seeds)('a revert under faults and concurrent writers matches its model 
       if (!KvorumError.is(error) || !error.retryable) throw error;
     });
     if (prepared === undefined) continue;
-    const isLast = run >= 2;
+    const isLast = run >= 2 && count > 20;
     if (isLast && seed % 2 === 0) await compactAll(kv);
     // The first run also meets a fault that outlasts its retries.
     const faults = isLast ? undefined : run === 0 && seed % 3 === 0 ? cutOff(cluster, random) : injectFault();
