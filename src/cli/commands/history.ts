@@ -1,11 +1,13 @@
 // The commands that work with history: history, diff, undo, revision-at and compact.
 
-import { InvalidArgumentError, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { Change, Difference, Entry, UndoResult } from '../../client/index.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
-import { addClientFlags, integerParser, parseDuration, withClient, type ClientFlags } from '../terminal/options.js';
+import { parseDate } from '../terminal/moment.js';
+import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
+import { findPartialUndoWarning } from './undo-parts.js';
 
 export function addHistoryCommands(program: Command): void {
   addHistoryCommand(program);
@@ -84,10 +86,14 @@ function addUndoCommand(program: Command): void {
     )
     .action(async (revision: number, flags: ClientFlags & RangeFlags & { readonly skipLeased?: boolean }) => {
       const options = { ...rangeFromFlags(flags), skipLeased: flags.skipLeased, timeoutMs: flags.timeout };
-      const done = await withClient(flags, (client) => client.undo(revision, options));
+      const { done, warning } = await withClient(flags, async (client) => ({
+        done: await client.undo(revision, options),
+        warning: await findPartialUndoWarning(client, revision, rangeFromFlags(flags)),
+      }));
       if (flags.json) await writeJson(done);
       else await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);
       reportLeasedKeys(done);
+      if (warning !== undefined) printMessage(warning);
     });
 }
 
@@ -116,13 +122,6 @@ function addRevisionAtCommand(program: Command): void {
       if (flags.json) await writeJson({ revision });
       else await writeLine(String(revision));
     });
-}
-
-function parseDate(text: string): Date {
-  if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
-  const date = new Date(text);
-  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
-  throw new InvalidArgumentError('It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.');
 }
 
 function addCompactCommand(program: Command): void {
