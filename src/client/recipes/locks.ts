@@ -11,7 +11,7 @@ import { isTimeoutOrUnavailable } from '../leases/ttl-keys.js';
 import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
-import { WaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
+import { WaitQueue, tryReadWaitQueue, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
 import { LocalWaiters } from './local-waiters.js';
 import { permitCount, type LockMode, type ContenderMode } from './modes.js';
 import { OpenLock } from './open-lock.js';
@@ -192,11 +192,25 @@ export class Locks {
     }
   }
 
+  /** Names the oldest contender, which always holds the lock. The one that has blocked the caller may only wait. */
+  async #throwWithHolder(
+    error: unknown,
+    name: string,
+    { token: ownToken, contenderSample }: QueuePosition,
+  ): Promise<never> {
+    if (!KvorumError.is(error, 'TIMEOUT') || error.details['waitMs'] !== 0) throw error;
+    const state =
+      contenderSample?.isComplete === true ? contenderSample : await tryReadWaitQueue(this.#calls.kv, `${name}/`);
+    const token = state?.contenders[0]?.token;
+    if (token === undefined || token >= ownToken) throw error;
+    throw lockHeldError(name, `its holder has fencing token ${token}`, { waitMs: 0, token });
+  }
+
   async #enqueueAndWait(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { name, mode, value, waitMs } = request;
     const localWaiters = this.#waitersByName.get(name) ?? new LocalWaiters(name);
-    const onBlocked = ({ token }: Contender): void => {
-      if (waitMs === 0) throw lockHeldError(name, `its holder has fencing token ${token}`, { waitMs, token });
+    const onBlocked = (): void => {
+      if (waitMs === 0) throw lockHeldError(name, 'another caller holds it', { waitMs });
       warnIfNested(name);
     };
     const awaitLock = async (position: QueuePosition): Promise<void> => {
@@ -206,7 +220,8 @@ export class Locks {
         position,
       );
       const isLong = position.contenderSample?.isComplete === false && mode !== 'shared';
-      if (waitMs === 0) return waiter.wait(isLong);
+      if (waitMs === 0)
+        return waiter.wait(isLong).catch((error: unknown) => this.#throwWithHolder(error, name, position));
       const own = { token: position.token, mode };
       try {
         const sleeps = localWaiters.add(own);

@@ -203,6 +203,11 @@ export async function readWaitQueue(
   return { contenders: parseContenders(prefix, contenderEntries), revision: range.revision ?? 0 };
 }
 
+/** Reads the wait queue for an error message; `undefined` if that fails. */
+export function tryReadWaitQueue(kv: Pick<Kvorum, 'range'>, prefix: string): Promise<WaitQueueState | undefined> {
+  return readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupTimeoutMs }).catch(() => undefined);
+}
+
 /** Adds the lock's current holder, if it can be read, to the error of a write whose guard failed. */
 export async function explainGuardError(
   kv: Pick<Kvorum, 'range'>,
@@ -212,9 +217,7 @@ export async function explainGuardError(
   const prefix = key.slice(0, key.lastIndexOf('/') + 1);
   // A guard may also be a job's claim or any other key.
   if (prefix === '' || !leaseIdPattern.test(key.slice(prefix.length))) return error;
-  const state = await readWaitQueue(kv, prefix, { keysOnly: true, timeoutMs: holderLookupTimeoutMs }).catch(
-    () => undefined,
-  );
+  const state = await tryReadWaitQueue(kv, prefix);
   if (state === undefined) return error;
   const token = state.contenders[0]?.token;
   const now = token === undefined ? 'it is no longer held' : `its current holder has fencing token ${token}`;

@@ -29,8 +29,8 @@ export interface LockWaiterOptions {
   readonly mode: ContenderMode;
   readonly localWaiters: LocalWaiters;
   readonly waitScope: WaitScope;
-  /** Called before each wait for a blocker. An exception from this callback ends the attempt. */
-  onBlocked(blocker: Contender): void;
+  /** Called before each wait for a blocker, which may be a waiter itself. An exception ends the attempt. */
+  onBlocked(): void;
 }
 
 /** History is read backwards in growing windows, up to this many revisions each. */
@@ -87,7 +87,7 @@ export class LockWaiter {
       hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirmBlockers()));
       const nearest = this.#blockers.slice(-this.#permitCount);
       if (nearest[0] !== undefined && nearest.length === this.#permitCount) {
-        onBlocked(nearest[0]);
+        onBlocked();
         await this.#waitForRelease(nearest, this.#confirmedRevision ?? this.#token);
         [this.#confirmedRevision, mayUseHistory] = [undefined, true];
       } else if (this.#knowsAllBlockers) {
