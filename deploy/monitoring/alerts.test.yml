@@ -717,6 +717,50 @@ tests:
     alert_rule_test:
       - { alertname: KvorumSessionsNearLimit, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumWatchesNearLimit fires
+    interval: 1m
+    input_series:
+      - series: kvorum_watch_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.8+0x30
+    alert_rule_test:
+      - { alertname: KvorumWatchesNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumWatchesNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The watches on n1 are near a limit. Run kvorum top --sort watches.
+              runbook: docs/operations/runbook.md#kvorumwatchesnearlimit
+  - name: KvorumWatchesNearLimit stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_watch_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.79+0x30
+    alert_rule_test:
+      - { alertname: KvorumWatchesNearLimit, eval_time: 20m, exp_alerts: [] }
+
+  - name: KvorumConnectionsNearLimit fires
+    interval: 1m
+    input_series:
+      - series: kvorum_connection_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.8+0x30
+    alert_rule_test:
+      - { alertname: KvorumConnectionsNearLimit, eval_time: 4m, exp_alerts: [] }
+      - alertname: KvorumConnectionsNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
+            exp_annotations:
+              summary: The connections on n1 are near a limit. Run kvorum top --sort connections.
+              runbook: docs/operations/runbook.md#kvorumconnectionsnearlimit
+  - name: KvorumConnectionsNearLimit stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_connection_usage_ratio{job="kvorum", instance="n1"}
+        values: 0.79+0x30
+    alert_rule_test:
+      - { alertname: KvorumConnectionsNearLimit, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumTokensNearLimit fires
     interval: 1m
     input_series:

@@ -250,6 +250,26 @@ groups:
           summary: The client sessions of {{ $labels.job }} are near a limit.
           runbook: docs/operations/runbook.md#kvorumsessionsnearlimit
 
+      - alert: KvorumWatchesNearLimit
+        expr: >-
+          kvorum_watch_usage_ratio >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The watches on {{ $labels.instance }} are near a limit. Run kvorum top --sort watches.
+          runbook: docs/operations/runbook.md#kvorumwatchesnearlimit
+
+      - alert: KvorumConnectionsNearLimit
+        expr: >-
+          kvorum_connection_usage_ratio >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The connections on {{ $labels.instance }} are near a limit. Run kvorum top --sort connections.
+          runbook: docs/operations/runbook.md#kvorumconnectionsnearlimit
+
       - alert: KvorumTokensNearLimit
         expr: >-
           max by (job, namespace) (kvorum_token_usage_ratio) >= 0.8

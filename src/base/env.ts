@@ -149,6 +149,8 @@ export interface ConnectionSlotUsage {
   readonly client: ClientKind;
   /** `busy`: a request or stream is open. `idle`: none has been for a while. `quiet`: in between. */
   readonly activity: 'busy' | 'quiet' | 'idle';
+  /** The principal of its latest request, for reports of usage. */
+  readonly principalName?: string | undefined;
 }
 
 /** The node or user that a certificate of the cluster identifies. */

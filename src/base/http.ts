@@ -28,7 +28,7 @@ export interface ApiRequest {
    * caller is authenticated. Throws `OVERLOADED` at the node's or the address's limit of clients. At such a
    * limit, `client` is asked who the caller is, to choose a connection to evict. Default: a user.
    */
-  admit(client?: () => ClientKind): void;
+  admit(client?: () => ClientKind, principalName?: () => string): void;
   /** Sends one TCP keep-alive probe, which keeps the connection in a firewall's table. The caller sees no bytes. */
   sendTcpProbe?(): void;
   /**

@@ -55,6 +55,8 @@ const commandGroups: readonly CommandGroup[] = [
   },
   { names: ['status'], load: async () => (await import('./commands/status.js')).addStatusCommand },
   { names: ['doctor'], load: async () => (await import('./commands/doctor.js')).addDoctorCommand },
+  { names: ['top'], load: async () => (await import('./commands/top.js')).addTopCommand },
+  { names: ['du'], load: async () => (await import('./commands/du.js')).addDuCommand },
   { names: ['console'], load: async () => (await import('./commands/console.js')).addConsoleCommand },
   { names: ['member'], load: async () => (await import('./commands/member.js')).addMemberCommands },
   { names: ['upgrade'], load: async () => (await import('./commands/upgrade.js')).addUpgradeCommand },

@@ -38,6 +38,7 @@ import { leaseTimes, LeaseTimes } from './leases/lease-times.js';
 import { Leases } from './leases/leases.js';
 import { discardTtlLeases, TtlKeys, type TtlWrite } from './leases/ttl-keys.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
+import { Inspection, inspectionMethod } from './usage/inspection.js';
 import { scrubMethod, scrubNode, type ScrubReport } from './scrub.js';
 import { Listeners } from './listeners.js';
 import type {
@@ -612,6 +613,18 @@ export class KvorumClient implements Kvorum {
 
   [leaseTimes](): LeaseTimes {
     return this.#leaseTimes;
+  }
+
+  /** @internal For `kvorum top`, and for the commands that show owners and times. */
+  [inspectionMethod]({ timeoutMs = this.#timeoutMs, signal }: CallOptions = check.noOptions): Inspection {
+    return new Inspection(
+      {
+        engine: this.#engine,
+        send: (request, timeLeftMs) => this.#callOrThrow<'inspect'>(request, { timeoutMs: timeLeftMs, signal }),
+        status: (timeLeftMs) => this.status({ timeoutMs: timeLeftMs, signal }),
+      },
+      timeoutMs,
+    );
   }
 
   /** @internal For `kvorum scrub`. */

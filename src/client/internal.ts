@@ -44,10 +44,13 @@ export { CredentialSource, readCredentials, type PemInput, type TlsCredentials }
 export { TlsDial } from './links/tls.js';
 export { listenersMax } from './listeners.js';
 export type { BytesLike } from './options.js';
-export { checkMode, modesConflict, permitCount, type ContenderMode } from './recipes/modes.js';
+export { markHolders } from './recipes/holders.js';
+export { checkMode, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, type Contender } from './recipes/wait-queue.js';
 export { sharedWeakMap } from './shared-state.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
 export { parseRangeStep, toTransactionOperation, type StepKind } from './transactions/operations.js';
+export { readClusterUsage, usageToJson } from './usage/cluster-usage.js';
+export { inspectionMethod } from './usage/inspection.js';
 export { WaitScope } from './wait-scope.js';

@@ -24,6 +24,7 @@ import { ActionOverlay } from './ui/action.js';
 import { EmptyState, Notice } from './ui/parts.js';
 import { SignIn, signOut } from './ui/sign-in.js';
 import { theme, toggleTheme } from './ui/theme.js';
+import { UsageScreen } from './usage.js';
 
 /** Each icon is an SVG path on a grid of 20. */
 const screens = [
@@ -48,6 +49,7 @@ const screens = [
     View: AccessScreen,
     icon: 'M10 3a3 3 0 1 0 0 6 3 3 0 0 0 0-6M4 17a6 5 0 0 1 12 0',
   },
+  { name: 'usage', title: 'Usage', View: UsageScreen, icon: 'M3 17h14M5 17V4M10 17V9M15 17v-4' },
 ] as const;
 
 function onShortcut(event: KeyboardEvent): void {

@@ -5,6 +5,7 @@ import { useState } from 'preact/hooks';
 import { asApiError, getJson } from './data/api.js';
 import type { Lease, LeasePage } from './data/leases.js';
 import { useLoad } from './data/load.js';
+import { currentUser } from './data/session.js';
 import { encodeUtf8, readBytesField, formatKey } from './text/bytes.js';
 import { formatCount, formatDuration, pluralize } from './text/format.js';
 import { confirmAction, showToast } from './ui/action.js';
@@ -36,6 +37,21 @@ function useLeasePage(kind: 'ordinary' | 'ttl', after: number): ReturnType<typeo
   });
 }
 
+/** The owners are read on their own, because a silent member delays them. Only root may read them. */
+function useOwners(after: number): readonly Lease[] {
+  const isRoot = currentUser.value?.isEnabled === false || currentUser.value?.roles.includes('root') === true;
+  const query = { kind: 'ordinary', after, limit: pageSize, owners: 'true' };
+  const load = async (stop: AbortSignal): Promise<readonly Lease[]> =>
+    isRoot ? (await getJson<LeasePage>('/v1/leases', query, stop)).leases : [];
+  return useLoad(load, [after, isRoot], { pollIntervalMs: 2_000 }).data ?? [];
+}
+
+function Owner({ lease }: { readonly lease: Lease | undefined }): VNode {
+  if (lease?.owner === undefined) return <>–</>;
+  const { user, address } = lease.owner;
+  return <PrintableName text={address === undefined ? user : `${user} at ${address}`} />;
+}
+
 export function LocksScreen(): VNode {
   const [after, setAfter] = useState(0);
   const [name, setName] = useState('');
@@ -44,7 +60,11 @@ export function LocksScreen(): VNode {
   const locks = useLoad((stop) => getJson<{ locks: Lock[] }>('/v1/locks', query, stop), [query], {
     pollIntervalMs: 1_000,
   });
-  const known = leases.data?.leases ?? [];
+  const owned = useOwners(after);
+  const known = (leases.data?.leases ?? []).map((lease) => ({
+    ...lease,
+    owner: owned.find(({ id }) => id === lease.id)?.owner,
+  }));
   const search = (
     <Form onSubmit={(field) => setName(field('name'))}>
       <input type="search" name="name" aria-label="Lock name" placeholder="Open a lock by name" />
@@ -60,7 +80,7 @@ export function LocksScreen(): VNode {
         <LoadResultView result={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</LoadResultView>
       </Card>
       <Card title="Leases">
-        <LoadResultView result={leases}>{(data) => <LeaseTable leases={data.leases} />}</LoadResultView>
+        <LoadResultView result={leases}>{() => <LeaseTable leases={known} />}</LoadResultView>
       </Card>
       <TtlLeases />
     </>
@@ -103,7 +123,7 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
   if (locks.length === 0)
     return <EmptyState title="No lock is held">Locks and elections appear here while a client holds them.</EmptyState>;
   return (
-    <Table columnTitles={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left']}>
+    <Table columnTitles={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left', 'Owner']}>
       {locks.flatMap(({ name, contenders }) =>
         contenders.slice(0, contendersMax).map(({ lease, token, mode, isHolder }, at) => (
           <tr class={at > 0 ? 'continued' : undefined}>
@@ -122,6 +142,9 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
             <td>
               <TimeLeft lease={leases.find(({ id }) => id === lease)} />
             </td>
+            <td>
+              <Owner lease={leases.find(({ id }) => id === lease)} />
+            </td>
           </tr>
         )),
       )}
@@ -132,7 +155,7 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
             <td>
               <PrintableName text={name} />
             </td>
-            <td class="muted" colSpan={5}>
+            <td class="muted" colSpan={6}>
               Too much data is stored below this name to list its holders and waiters.
             </td>
           </tr>
@@ -147,7 +170,7 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
   const revoke = (id: number): void =>
     void confirmRevocation(id).catch((error) => showToast(`Cannot read the lease: ${asApiError(error).message}`));
   return (
-    <Table columnTitles={['Lease', 'TTL', 'Time left', 'Keys', '']}>
+    <Table columnTitles={['Lease', 'TTL', 'Time left', 'Keys', 'Owner', '']}>
       {leases.map((lease) => (
         <tr key={lease.id}>
           <td>{lease.id}</td>
@@ -156,6 +179,9 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
             <TimeLeft lease={lease} />
           </td>
           <td>{formatCount(lease.keys)}</td>
+          <td>
+            <Owner lease={lease} />
+          </td>
           <td class="actions">
             {lease.holdsTtlKeys ? (
               <Badge tone="plain">TTL lease</Badge>

@@ -43,6 +43,11 @@ export function withAddress(
   return address === '' || backend.isAccessEnabled() !== true ? principal : { ...principal, address };
 }
 
+/** The client's address for reports of usage; empty if the call is the node's own. */
+export function remoteAddressOf({ connection, address = '' }: Principal): string {
+  return connection?.address ?? address;
+}
+
 export function withoutAddress({ name, tokenId, jwt }: Principal): Principal {
   if (jwt !== undefined) return { name, tokenId, jwt };
   return canonicalPrincipal(tokenId === undefined ? { name } : { name, tokenId });

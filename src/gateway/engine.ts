@@ -59,6 +59,7 @@ class InProcessNetwork implements ClientNetwork {
     const queue = new RequesterQueue();
     const link = this.context.node.connectInProcess(withoutAddress(this.caller), {
       takeRequester: (requestId) => queue.take(requestId),
+      requesterAddress: () => queue.takenAddress,
       onMessage: (message) => this.getHandler().onMessage(id, message),
       onClosed: (reason) => {
         this.links.delete(id);
@@ -71,7 +72,8 @@ class InProcessNetwork implements ClientNetwork {
   }
 
   onRequest(id: LinkId, requestId: number, request: object): void {
-    this.links.get(id)?.queue.add(requestId, this.requesterByRequest.get(request));
+    const origin = (request as PendingRequest).scheduled.caller as RemoteOrigin | undefined;
+    this.links.get(id)?.queue.add(requestId, this.requesterByRequest.get(request), origin?.address);
   }
 
   send(id: LinkId, message: Uint8Array): boolean {

@@ -27,18 +27,15 @@ import type {
   WatchRequest,
 } from './backend.js';
 import { readBackup } from './backups.js';
-import { stoppedError, type GatewayContext } from './context.js';
+import { remoteAddressOf, stoppedError, type GatewayContext } from './context.js';
 import { GatewayAuthenticator } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
 import { PrincipalCallerPool } from './local-callers.js';
 import { LoginExtender } from './login-extender.js';
-import { QueryRunner } from './queries.js';
+import { probeQuery, QueryRunner } from './queries.js';
 import { awaitReadBarrier } from './read-barrier.js';
 import { checkCommand, validateTimeoutMs } from './validation.js';
 import { WatchRunner } from './watches.js';
-
-/** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
-const probeQuery = { kind: 'get', key: '\0' } as const;
 
 export class Gateway implements Backend {
   readonly env: BackendEnv;
@@ -151,14 +148,19 @@ export class Gateway implements Backend {
 
   admitRequest(principal: Principal, isWrite: boolean): () => void {
     const excess = this.context.node.access.rateLimiter.checkWithoutCharging(principal, isWrite);
-    if (excess !== undefined) throw excess;
+    if (excess !== undefined) this.refuse(principal, excess);
     return this.registerConnection(principal);
   }
 
   registerConnection(principal: Principal): () => void {
     const result = this.context.node.access.connectionLimiter.acquireSlot(principal);
-    if (result instanceof KvorumError) throw result;
+    if (result instanceof KvorumError) this.refuse(principal, result);
     return result;
+  }
+
+  private refuse(principal: Principal, error: KvorumError): never {
+    this.context.node.usageMeter.onFailure(principal, remoteAddressOf(principal), error.code);
+    throw error;
   }
 
   classifyClient(principal: Principal): ReturnType<Backend['classifyClient']> {

@@ -1,13 +1,13 @@
 // Represents the clients of the HTTP and etcd APIs to the node as in-process callers, between which the node schedules
 // reads and streams fairly. Queries have a caller for each principal and connection. Watches have one for each
-// principal, or with a transport one of their own, which the node serves only while the transport is writable.
+// principal and address, or with a transport one of their own, which the node serves only while the transport is writable.
 
 import type { TimerHandle } from '../base/env.js';
 import type { CallerLimits, ResponseFrame } from '../server/api/caller.js';
 import type { StreamCaller } from '../server/api/streams.js';
 import type { StreamData, StreamEnd } from '../wire/clients/responses.js';
 import type { Principal, WatchTransport } from './backend.js';
-import { principalKey, withoutAddress, type GatewayContext } from './context.js';
+import { principalKey, remoteAddressOf, withoutAddress, type GatewayContext } from './context.js';
 
 /** The node's own limits on pending reads and open streams apply. Adapters limit each of their connections. */
 const callerLimits: CallerLimits = { requestsMax: 100_000, streamsMax: 1_000_000 };
@@ -22,6 +22,7 @@ export class PrincipalCaller implements StreamCaller {
   readonly principal: Principal;
   readonly limits = callerLimits;
   readonly address: string;
+  readonly remoteAddress: string;
   readonly supportsSlots = false;
   readonly supportsHealth = true;
   readonly isGone = false;
@@ -31,6 +32,7 @@ export class PrincipalCaller implements StreamCaller {
 
   constructor(principal: Principal, address = principal.address ?? '') {
     this.address = address;
+    this.remoteAddress = remoteAddressOf(principal);
     this.principal = withoutAddress(principal);
   }
 
@@ -97,7 +99,7 @@ export class PrincipalCallerPool {
 
   /** The caller stays valid as long as it has a request or a stream. */
   getOrCreate(principal: Principal, transport?: WatchTransport): PrincipalCaller {
-    const key = transport ?? principalKey(principal);
+    const key = transport ?? `${principalKey(principal)}\n${remoteAddressOf(principal)}`;
     return this.callers.get(key) ?? this.create(key, principal, transport);
   }
 

@@ -16,12 +16,16 @@ import {
 } from '../client/internal.js';
 import type { ResponseFrame } from '../server/api/caller.js';
 import type { RequestFrame } from '../server/api/dispatcher.js';
+import type { ResponseObserver } from '../server/api/usage-recorder.js';
 import type { Consistency } from '../wire/clients/consistency.js';
 import type { ErrorResponse } from '../wire/clients/responses.js';
 import type { BackendCallOptions, Query } from './backend.js';
-import { stoppedError, type GatewayContext } from './context.js';
+import { remoteAddressOf, stoppedError, type GatewayContext } from './context.js';
 import type { PrincipalCaller, PrincipalCallerPool } from './local-callers.js';
 import { buildValidatedFrame, validateTimeoutMs } from './validation.js';
+
+/** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
+export const probeQuery = { kind: 'get', key: '\0' } as const;
 
 const linearizable: Consistency = { kind: 'linearizable' };
 const retryMsMin = 5;
@@ -64,6 +68,7 @@ class PendingQuery {
   private caller: PrincipalCaller | undefined;
   private requestId = 0;
   private retryCount = 0;
+  private observer: ResponseObserver | undefined;
   private retryTimer: TimerHandle | undefined;
 
   /** Throws `INVALID_ARGUMENT` for a query that a native client could not have sent. */
@@ -86,7 +91,10 @@ class PendingQuery {
   }
 
   start(): void {
-    const { signal } = this.callOptions;
+    const { signal, principal } = this.callOptions;
+    // A probe is part of another call, which is counted itself.
+    if (this.frame.kind !== 'get' || this.frame.key !== probeQuery.key)
+      this.observer = this.runner.context.node.usageMeter.onRequest(principal, remoteAddressOf(principal), this.frame);
     if (signal !== undefined) cancelOnAbort(signal, this);
     this.runner.context.waitTracker?.beginWait();
     if (isAborted(signal)) this.cancel(abortReason(signal));
@@ -115,6 +123,7 @@ class PendingQuery {
     this.caller = caller;
     this.requestId = requestId;
     caller.responseHandlers.set(requestId, (response) => {
+      this.observer?.(response);
       if (response.kind === 'error') return this.onRejected(response);
       this.finish();
       this.resolve(response);

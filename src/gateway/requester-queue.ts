@@ -3,14 +3,22 @@
 import { KvorumError } from '../base/errors.js';
 import type { LinkRequester } from '../server/api/delegated-caller.js';
 
+interface QueuedRequester {
+  readonly requestId: number;
+  readonly requester: LinkRequester | undefined;
+  readonly address: string | undefined;
+}
+
 /** The engine's limit on pending requests bounds the queue. */
 export class RequesterQueue {
-  private items: { readonly requestId: number; readonly requester: LinkRequester | undefined }[] = [];
+  /** The source address of the request that was taken last. */
+  takenAddress: string | undefined;
+  private items: QueuedRequester[] = [];
   private headIndex = 0;
 
   /** The ids must ascend. */
-  add(requestId: number, requester: LinkRequester | undefined): void {
-    this.items.push({ requestId, requester });
+  add(requestId: number, requester: LinkRequester | undefined, address?: string): void {
+    this.items.push({ requestId, requester, address });
   }
 
   /**
@@ -25,6 +33,7 @@ export class RequesterQueue {
       this.items = this.items.slice(this.headIndex);
       this.headIndex = 0;
     }
+    this.takenAddress = item.address;
     return item.requester;
   }
 }

@@ -66,6 +66,7 @@ import type { OrderedStore, StoreOperation, StoreRange, StoreRecord } from './st
 import type { AppliedConfiguration } from './tables/configuration.js';
 import { Tables, type TableKinds, type TableName } from './tables/index.js';
 import { loadTables } from './tables/load.js';
+import { quotaKey } from './tables/owner.js';
 import type { TableUsage } from './tables/usage.js';
 import type { Lease } from './tables/leases.js';
 import type { RevisionTime } from './tables/revision-times.js';
@@ -291,6 +292,16 @@ export class StateMachine {
   /** The TTL with which a lease was granted. It never changes, so it can be read while an entry is partly applied. */
   findLeaseTtlMs(id: LeaseId): number | undefined {
     return this.tables.leases.get(id)?.ttlMs;
+  }
+
+  /** The user that the lease counts against; `undefined` if there is no such lease. */
+  findLeaseUser(id: LeaseId): string | undefined {
+    const lease = this.tables.leases.get(id);
+    return lease && quotaKey(lease.owner);
+  }
+
+  leaseCountsByUser(): Iterable<[string | undefined, number]> {
+    return this.tables.leases.capacity.countsByUser();
   }
 
   isTtlLease(id: LeaseId): boolean {

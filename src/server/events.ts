@@ -299,6 +299,17 @@ type FormatEvent =
     };
 
 type SpaceEvent =
+  /** Watches or connections use 80% of the limit `setting`. `user` has the most of them, mainly at `address`. */
+  | {
+      readonly kind: 'clientLimitNear';
+      readonly what: 'watches' | 'connections';
+      readonly used: number;
+      readonly limit: number;
+      readonly setting: string;
+      readonly user: string;
+      readonly userCount: number;
+      readonly address: string;
+    }
   | { readonly kind: 'diskNearlyFull'; readonly freeBytes: number }
   | { readonly kind: 'diskHasRoom'; readonly freeBytes: number }
   /**

@@ -53,6 +53,8 @@ import { StorageCalls } from './resources/storage-calls.js';
 import { ReadRoutes } from './api/read-routes.js';
 import { Services, type ServicesOptions } from './services.js';
 import { collectSnapshotStats, type SnapshotStats } from './snapshots/stats.js';
+import { Inspector, type Holding, type HoldingKind } from './usage/inspector.js';
+import { UsageMeter } from './usage/meter.js';
 
 export interface NodeOptions extends ServicesOptions {
   readonly env: ServerEnv;
@@ -73,6 +75,10 @@ export interface NodeOptions extends ServicesOptions {
   readonly topics?: StreamTopics;
   /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
   readonly warnings?: () => string;
+  /** The client connections of all APIs. */
+  readonly listConnections?: () => Iterable<Holding>;
+  /** Whether the usage of each user is counted all the time, for the metrics. */
+  readonly countsUsers?: boolean | undefined;
   /** Describes another cluster at a member's address, if there is one. */
   readonly otherClusterWarning?: () => string | undefined;
   /** Called when a replica has started, before it has served anything. */
@@ -123,6 +129,8 @@ export class ServerNode {
   readonly access: AccessService;
   /** The unfinished and the hung calls to the disk and the stores. */
   readonly storageCalls: StorageCalls;
+  readonly usageMeter: UsageMeter;
+  private readonly inspector: Inspector;
   private readonly options: NodeOptions;
   private readonly env: ServerEnv;
   private readonly peers: Peers;
@@ -158,19 +166,11 @@ export class ServerNode {
     this.recentElections = new RecentElections(env.clock);
     this.storageCalls = this.createStorageCalls();
     this.env = this.createGuardedEnv(runGuarded);
-    const { network, report, timers } = this.env;
+    const { network, timers } = this.env;
     const scheduleFlush = (): void => this.scheduleFlush();
-    this.dispatcher = new RequestDispatcher({
-      topics: options.topics ?? {},
-      services: () => this.services,
-      chargeStream: (principal) => this.access.rateLimiter.charge(principal, { kind: 'openStream' }),
-      clock: env.clock,
-      report,
-      streamsMax: config.limits.streamsMax,
-      sliceMs: config.sliceMs,
-      scheduleFlush,
-      defer: (callback) => timers.defer(callback),
-    });
+    this.usageMeter = new UsageMeter(env.clock, options.countsUsers);
+    this.inspector = this.createInspector();
+    this.dispatcher = this.createDispatcher(scheduleFlush);
     const marker = new AccessControlMarker(this.env.disk);
     const gate = () => (this.phase === 'stopped' ? undefined : this.services?.access);
     this.access = new AccessService(gate, marker, runGuarded, env.clock);
@@ -208,7 +208,13 @@ export class ServerNode {
       clients: this.allClients(),
       peers: this.peers,
       createServices: (replica) =>
-        (this.services = new Services(replica, { ...options, extendLogins, avoidsLeading }, marker, this.readRoutes)),
+        (this.services = new Services(
+          replica,
+          { ...options, extendLogins, avoidsLeading },
+          marker,
+          this.readRoutes,
+          this.inspector,
+        )),
       queueTokenlessJoiner: (node) => this.services?.memberChanges.queueTokenlessJoiner(node),
       fail: (error) => this.fail(error),
       scheduleFlush,
@@ -306,6 +312,16 @@ export class ServerNode {
       watches: this.services?.watches.stats ?? { live: 0, behind: 0 },
       queuedBytes: { proposals: writeBytes, answers: this.clients.waitingBytes, peers: peerBytes },
     };
+  }
+
+  /** The open connections or watches of all APIs. The watches of one native connection are one item. */
+  *listHoldings(kind: HoldingKind): Iterable<Holding> {
+    if (kind === 'connections') return yield* this.options.listConnections?.() ?? [];
+    for (const [
+      { principal, address, remoteAddress = address, limits },
+      count,
+    ] of this.dispatcher.streams.countsByCaller())
+      yield { principalName: principal.name, address: remoteAddress, count, countMax: limits.streamsMax };
   }
 
   /** Opens online backups without an access check, for the node's own schedule. `undefined` without a replica. */
@@ -610,6 +626,34 @@ export class ServerNode {
     };
   }
 
+  private createDispatcher(scheduleFlush: () => void): RequestDispatcher {
+    const { topics = {}, config } = this.options;
+    const { clock, report, timers } = this.env;
+    return new RequestDispatcher({
+      meter: this.usageMeter,
+      topics,
+      services: () => this.services,
+      chargeStream: (principal) => this.access.rateLimiter.charge(principal, { kind: 'openStream' }),
+      clock,
+      report,
+      streamsMax: config.limits.streamsMax,
+      sliceMs: config.sliceMs,
+      scheduleFlush,
+      defer: (callback) => timers.defer(callback),
+    });
+  }
+
+  private createInspector(): Inspector {
+    return new Inspector({
+      meter: this.usageMeter,
+      clock: this.env.clock,
+      timers: this.env.timers,
+      stateMachine: () => this.stateMachine,
+      isAccessEnabled: () => this.access.isEnabled === true,
+      listHoldings: (kind) => this.listHoldings(kind),
+    });
+  }
+
   private createRelay(scheduleFlush: () => void): Relay {
     const { nodeId, config } = this.options;
     const { clock, timers, entropy } = this.env;
@@ -649,6 +693,7 @@ export class ServerNode {
       rateLimiter: this.access.rateLimiter,
       connectionLimiter,
       readRoutes,
+      meter: this.usageMeter,
       handleRequest: (caller, frame) => dispatcher.handleRequest(caller, frame),
       tryRelay: (caller, frame) => this.relay.tryRelay(caller, frame),
       fetchClusterTime: (caller, done) => this.relay.fetchClusterTime(caller, done),

@@ -60,6 +60,7 @@ import { createClientMemoryCheck } from './resources/client-memory.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
 import { readOpenFileLimit } from './resources/open-files.js';
 import { beginStandaloneCall } from './resources/storage-calls.js';
+import { createLimitMonitor, listConnections } from './usage/node-limits.js';
 import { packageVersion } from './version.js';
 
 /** Options of `startServer`. */
@@ -322,7 +323,7 @@ async function startInDirectory(
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
-  const { nodeId, dataDirectory } = options;
+  const { dataDirectory } = options;
   const { node: config } = options.cluster;
   const { listenAddress } = listenerOptions;
   const events = new EventCounts();
@@ -338,12 +339,13 @@ async function startInDirectory(
   let resolveStopped: (error: Error | undefined) => void = () => undefined;
   const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
   const checks = createBackgroundChecks(options, member, listeners, directory, () => node, report);
-  const { scrubber, pendingRepair, otherClusters } = checks;
+  const { scrubber, pendingRepair, otherClusters, limitMonitor } = checks;
   const node: ServerNode = new ServerNode({
     env: { ...systemEnv, disk: applyDiskWrappers(directory, options), network, report: logs.log.report },
     events,
     ...staticNodeOptions(options),
     warnings: () => joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, findings(checks)),
+    listConnections: () => listConnections(network),
     avoidsLeading: () => pendingRepair.warning !== '',
     onReplicaStarted: () => pendingRepair.onReplicaStarted(),
     otherClusterWarning: () => otherClusters.otherClusterWarning,
@@ -351,7 +353,6 @@ async function startInDirectory(
     jwtAuthenticator: jwtVerifier,
     hashPassword: createPasswordHasher(report),
     nodeId: member.view.nodeId,
-    name: nodeId,
     view: member.view,
     config,
     stores: directory.stores,
@@ -369,7 +370,7 @@ async function startInDirectory(
   network.setHandler(node.networkHandler);
   const listening = otherClusters.checkBeforeStart(config.raft.electionTimeoutMsMin).then(() => listeners.listen());
   await listening.catch((error: unknown) => abortStart(error, close, report));
-  for (const each of [node, otherClusters, scrubber, backups]) each?.start();
+  for (const each of [node, otherClusters, scrubber, backups, limitMonitor]) each?.start();
   jwtVerifier?.start(env.timers);
   const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
   report({ kind: 'nodeStarted', address, listen: listenAddress, dataDirectory });
@@ -401,12 +402,16 @@ function staticNodeOptions(
   | 'version'
   | 'pid'
   | 'etcdEndpoint'
+  | 'countsUsers'
+  | 'name'
 > {
   const { cluster, accessChanges, peerProxies, priority } = options;
   const own = requireOwnMember(options);
   return {
     peerProxies,
     priority,
+    name: options.nodeId,
+    countsUsers: cluster.metrics?.users,
     clusterName: cluster.name,
     certificateClusterName: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),
@@ -422,11 +427,11 @@ function joinWarnings(...warnings: readonly (string | undefined)[]): string {
 }
 
 /** The warnings about what the background checks have found, in this process or an earlier one. */
-function findings({ pendingRepair, otherClusters }: ReturnType<typeof createBackgroundChecks>): string {
-  return joinWarnings(pendingRepair.warning, otherClusters.supersededWarning);
+function findings({ pendingRepair, otherClusters, limitMonitor }: ReturnType<typeof createBackgroundChecks>): string {
+  return joinWarnings(pendingRepair.warning, otherClusters.supersededWarning, limitMonitor.warnings);
 }
 
-/** The background checks of the node's data and of its members' addresses. */
+/** The background checks of the node's data, its members' addresses and its limits. */
 function createBackgroundChecks(
   { dataDirectory, cluster, ignoreRestoredCluster = false }: ResolvedOptions,
   { view, record }: PreparedMember,
@@ -439,6 +444,7 @@ function createBackgroundChecks(
   return {
     ...createNodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
     otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestoredCluster: ignoreRestoredCluster }),
+    limitMonitor: createLimitMonitor(node, network, cluster.node.limits.streamsMax, report),
   };
 }
 
@@ -515,7 +521,7 @@ function createMetrics(
   node: ServerNode,
   listeners: Listeners,
   { log, audit }: NodeLogs,
-  jobs: Pick<MetricSource, 'scrubber' | 'pendingRepair' | 'otherClusters' | 'backups'>,
+  jobs: Pick<MetricSource, 'scrubber' | 'pendingRepair' | 'otherClusters' | 'backups' | 'limitMonitor'>,
   { raft, history }: NodeConfig,
 ): Metrics {
   return new Metrics({
@@ -764,6 +770,7 @@ function reload(
     if (!isDeepStrictEqual(cluster.http, started.cluster.http)) settings.push('http');
     if (!isDeepStrictEqual(cluster.etcd, started.cluster.etcd)) settings.push('etcd');
     if (!isDeepStrictEqual(cluster.jwt, started.cluster.jwt)) settings.push('jwt');
+    if (!isDeepStrictEqual(cluster.metrics, started.cluster.metrics)) settings.push('metrics');
     if (!isDeepStrictEqual(cluster.audit, started.cluster.audit)) settings.push('audit');
     if (!isDeepStrictEqual(cluster.backup, started.cluster.backup)) settings.push('backup');
     report({ kind: 'clusterFileRead' });

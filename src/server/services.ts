@@ -24,6 +24,7 @@ import { randomUint32 } from '../base/prng.js';
 import type { ReplicaHandle, ReplicaServices } from './replica/services.js';
 import type { ReadRoutes } from './api/read-routes.js';
 import { ReadSpreader } from './spreading/read-spreader.js';
+import type { Inspector } from './usage/inspector.js';
 import { WatchHub } from './watch/hub.js';
 
 /** The limit on bytes buffered for all watchers. */
@@ -60,11 +61,17 @@ export class Services implements ReplicaServices {
   private readonly logins: Logins;
   private readonly readSpreader: ReadSpreader;
 
-  constructor(replica: ReplicaHandle, options: ServicesOptions, marker: AccessControlMarker, readRoutes: ReadRoutes) {
+  constructor(
+    replica: ReplicaHandle,
+    options: ServicesOptions,
+    marker: AccessControlMarker,
+    readRoutes: ReadRoutes,
+    inspector: Pick<Inspector, 'handleRequest'>,
+  ) {
     const { clusterName, hashPassword = threadPoolHasher, priority = 0, avoidsLeading = () => false } = options;
     this.replica = replica;
     this.access = createAccessGate(replica, options, marker, (caller, frame, write) =>
-      this.requests.receive(caller, frame, write),
+      frame.kind === 'inspect' ? inspector.handleRequest(caller, frame) : this.requests.receive(caller, frame, write),
     );
     this.logins = new Logins(replica, this.access, hashPassword);
     const probe = new VoterProbe(replica);

@@ -18,6 +18,12 @@ export type AdmissionLimits = Pick<
 /** Why a client gets no slot: the node's limit or the per-address limit is reached, or memory is short. */
 export type NoSlotReason = 'full' | 'address' | 'memory';
 
+/** What reports of usage may read of the admitted clients. */
+export type ClientSlots = Pick<Admission<unknown>, 'limits' | 'count' | 'clients' | 'busiestAddress'>;
+
+/** The addresses that `toOrigin` gives to loopback connections. */
+const localAddressPattern = /^(127\.|0:0:0:0::)/;
+
 interface Slot {
   readonly origin: RemoteOrigin;
   kind: 'unauthenticated' | SlotKind;
@@ -26,7 +32,7 @@ interface Slot {
 }
 
 export class Admission<Connection> {
-  private readonly limits: AdmissionLimits;
+  readonly limits: AdmissionLimits;
   private readonly slots = new Map<Connection, Slot>();
   /** The unauthenticated connections, longest idle first. */
   private readonly unauthenticatedSlots = new Map<Connection, Slot>();
@@ -45,6 +51,21 @@ export class Admission<Connection> {
 
   count(kind: SlotKind): number {
     return this.countsByKind[kind];
+  }
+
+  /** The admitted clients. `principalName` is missing until a client has identified itself. */
+  *clients(): Iterable<{ readonly address: string; readonly principalName: string | undefined }> {
+    for (const { kind, origin, usage } of this.slots.values())
+      if (kind === 'client') yield { address: origin.address, principalName: usage?.().principalName };
+  }
+
+  /** The address with the most clients, among those to which the limit of an address applies. */
+  busiestAddress(): { readonly address: string; readonly count: number } | undefined {
+    let busiest: ReturnType<Admission<Connection>['busiestAddress']>;
+    for (const [address, count] of this.clientCountByAddress) {
+      if (count > (busiest?.count ?? 0) && !localAddressPattern.test(address)) busiest = { address, count };
+    }
+    return busiest;
   }
 
   /** Whether a member is connected from this address. */

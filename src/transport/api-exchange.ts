@@ -87,8 +87,8 @@ export class ApiExchange implements ApiRequest {
     return this.controller.signal;
   }
 
-  admit(client?: () => ClientKind): void {
-    this.caller.admit(client);
+  admit(client?: () => ClientKind, principalName?: () => string): void {
+    this.caller.admit(client, principalName);
   }
 
   /**

@@ -44,6 +44,7 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   private isAdmitted = false;
   /** The caller of the last request that was admitted. */
   private lastClientKind: (() => ClientKind) | undefined;
+  private lastPrincipalName: (() => string) | undefined;
 
   constructor(socket: Socket, options: ApiMountsOptions) {
     this.isSecure = options.isSecure;
@@ -73,10 +74,15 @@ export class ApiConnection implements ApiCaller, BufferHolder {
   private get usage(): ConnectionSlotUsage {
     const { isBusy } = this;
     const isIdle = performance.now() - this.idleSinceMs >= this.options.limits.apiEvictableAfterMs;
-    return { client: this.lastClientKind?.() ?? 'user', activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet' };
+    return {
+      client: this.lastClientKind?.() ?? 'user',
+      activity: isBusy ? 'busy' : isIdle ? 'idle' : 'quiet',
+      principalName: this.lastPrincipalName?.(),
+    };
   }
 
-  admit(client?: () => ClientKind): void {
+  admit(client?: () => ClientKind, principalName?: () => string): void {
+    this.lastPrincipalName = principalName;
     this.lastClientKind = client;
     if (this.isAdmitted) return;
     const error = this.options.admit(this.socket, () => this.usage);

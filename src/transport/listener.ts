@@ -14,7 +14,7 @@ import { isNodeRuntime } from '../base/platform.js';
 import { wireLimits } from '../wire/limits.js';
 import { loopbackHeaderName, formatLoopbackPorts } from '../wire/masking.js';
 import { acceptPriority } from './accept-priority.js';
-import { Admission, toOrigin, type NoSlotReason, type SlotKind } from './admission.js';
+import { Admission, toOrigin, type ClientSlots, type NoSlotReason, type SlotKind } from './admission.js';
 import { ApiMounts } from './api-mounts.js';
 import { ConnectionDrain } from './drain.js';
 import { HttpDispatcher, requestPath, rejectConnection, type HttpRoutes } from './http.js';
@@ -200,6 +200,10 @@ export class Listener {
 
   get memberCount(): number {
     return this.admission.count('member');
+  }
+
+  get clientSlots(): ClientSlots {
+    return this.admission;
   }
 
   get clientCount(): number {

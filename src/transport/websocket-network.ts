@@ -19,7 +19,7 @@ import type {
 import { Dialer, type DialerEvents } from './dialer.js';
 import type { KvorumError } from '../base/errors.js';
 import type { ApiHandler } from '../base/http.js';
-import { toOrigin, type SlotKind } from './admission.js';
+import { toOrigin, type ClientSlots, type SlotKind } from './admission.js';
 import type { ApiConnection } from './api-mounts.js';
 import type { TransportEvent } from './events.js';
 import type { HttpRoutes } from './http.js';
@@ -226,6 +226,10 @@ export class WebSocketNetwork implements Network {
 
   resume(link: LinkId): void {
     this.links.get(link)?.resume();
+  }
+
+  get clientSlots(): ClientSlots {
+    return this.listener.clientSlots;
   }
 
   getOrigin(link: LinkId): RemoteOrigin | undefined {

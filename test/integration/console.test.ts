@@ -360,6 +360,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
       'exclusive',
       String(held.token),
     ]);
+    await shows('anonymous at 127.0.0.1', holder);
     await screenshot('locks');
     await click('Revoke', region('Leases').getByRole('row', { name: new RegExp(`^${held.lease.id} `) }));
     await confirm('Revoke');
@@ -543,6 +544,21 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await screenshot('versions');
   });
 
+  test('shows the busiest address and its key as text, on one screen', async () => {
+    const key = '<img src=x onerror=alert(1)>\u001b[2J';
+    let isReading = true;
+    const reading = (async () => {
+      for (let at = 0; isReading; at++) await Promise.all([kv.get(key), kv.get(key), kv.get(`users/${at % 20}`)]);
+    })();
+    await go('#/usage');
+    await shows('<img src=x onerror=alert(1)>', region('Busiest keys').locator('tbody tr').first());
+    await shows('127.0.0.1', region('Addresses').locator('tbody tr').first());
+    await screenshot('usage');
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(1280);
+    isReading = false;
+    await reading;
+  });
+
   test('fits its tables into a screen of 390 pixels', async () => {
     await page.setViewportSize({ width: 390, height: 844 });
     for (const fragment of ['#/kit?kind=queue&prefix=approvals/&state=succeeded', '#/kit?kind=log&prefix=orders/']) {
@@ -644,6 +660,10 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await open(`${/^console (\S+)/.exec(command.stdout())?.[1]}`);
     await shows('Healthy');
     expect(page.url()).not.toContain('secret');
+    await page.keyboard.press('7');
+    await click('admin', region('Users'));
+    await shows('127.0.0.1', region('Users'));
+    await screenshot('usage-users');
     await page.keyboard.press('6');
     await page.getByLabel('Allow changes').check();
     await click('Edit users and roles');

@@ -13,6 +13,7 @@ import { EventLog } from '../../src/server/observability/event-log.js';
 import { EventCounts } from '../../src/server/observability/event-counts.js';
 import { FollowerLag } from '../../src/server/replica/follower-lag.js';
 import { metrics, Metrics } from '../../src/server/observability/metrics.js';
+import { UsageMeter } from '../../src/server/usage/meter.js';
 import { StorageCalls } from '../../src/server/resources/storage-calls.js';
 import { DurationHistogram } from '../../src/base/histogram.js';
 import type { ServerNode } from '../../src/server/node.js';
@@ -56,6 +57,7 @@ function metricsOf(parts: object, time = new VirtualTime(), lost = 0, listeners?
     memoryStats,
     storageCalls,
     applyLagMs: 0,
+    usageMeter: new UsageMeter(clock),
   };
   const node = { ...stats, gatewayWriteWaits: { durations: new DurationHistogram() }, gauges, status, ...parts };
   return new Metrics({

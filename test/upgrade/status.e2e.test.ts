@@ -1,9 +1,9 @@
-// The status of a cluster that mixes this version with 0.3.0, which knows no priorities.
+// The status of a cluster that mixes this version with 0.3.0, which knows neither priorities nor `kvorum top`.
 
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterStatus } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup } from '../e2e/processes.js';
+import { cleanUpAll, connectTo, onCleanup, runCommand } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { buildOf, connectOf, releases } from './builds.js';
@@ -38,5 +38,12 @@ test('clients and members of both versions get the status of every member', asyn
   expect(await readPriorities(() => fetchStatus(endpoints[2]))).toEqual([undefined, 2, 0]);
   expect(await readPriorities(() => kvEarlier.status())).toEqual(none);
   expect(await readPriorities(() => fetchStatus(endpoints[0]))).toEqual(none);
+  // The older member is named, whether it is asked directly or through another member.
+  const coverages = [
+    async () => (await runCommand(['top', '--json', '--interval', '100ms', '--endpoints', endpoints.join()])).stdout,
+    async () => (await fetch(`http://${endpoints[2]}/v1/usage?windowMs=100`)).text(),
+  ];
+  for (const read of coverages)
+    await until(async () => /"n1","state":"tooOld".*"n2","state":"counted"/.test(await read()), 'the usage');
   for (const node of nodes) expect(node.stderr()).not.toContain('PROTOCOL');
 });

@@ -394,6 +394,15 @@ export const clientFrameOf = {
     ...read,
     leases: fc.array(fc.record({ leaseId: positive, key }), { maxLength: 3 }),
   }),
+  inspect: fc.record({
+    kind: fc.constant('inspect' as const),
+    requestId: uint,
+    timeoutMs,
+    nodeId,
+    subject: fc.constantFrom('usage', 'leaseOwners', 'revisionTimes'),
+    windowMs: fc.nat(60_000),
+    ids: fc.array(uint, { maxLength: 3 }),
+  }),
   ...memberRequests({ uint, timeoutMs, nodeId, ascii }),
 } satisfies Arbitraries<ClientFrame>;
 
@@ -425,6 +434,22 @@ const status: fc.Arbitrary<NodeStatus> = fc.record({
 const optionalNode = fc.option(nodeId, { nil: undefined });
 
 const leaseSummary = { leaseId: positive, ttlMs: uint, remainingMs: uint, keyCount: uint };
+
+const usageCounts = { user: ascii, address: ascii, reads: uint, writes: uint, failedCompares: uint };
+const callerUsages = fc.array(
+  fc.record({ ...usageCounts, bytes: uint, refusals: uint, connections: uint, watches: uint, leases: uint }),
+  { maxLength: 2 },
+);
+const nodeUsage = fc.record({
+  elapsedMs: uint,
+  isAccessEnabled: fc.boolean(),
+  users: callerUsages,
+  addresses: callerUsages,
+  keys: fc.array(fc.record({ ...usageCounts, key: start, isRange: fc.boolean(), end, callerCount: uint }), {
+    maxLength: 2,
+  }),
+  isTruncated: fc.boolean(),
+});
 
 export const serverFrameOf = {
   hello: fc.record({
@@ -583,6 +608,21 @@ export const serverFrameOf = {
     requestId: uint,
     formatLevel: uint,
     leases: fc.array(fc.record({ leaseId: positive, remainingMs: uint, holdsTtlKeys: fc.boolean() }), { maxLength: 3 }),
+  }),
+  inspection: fc.record({
+    kind: fc.constant('inspection' as const),
+    requestId: uint,
+    usage: fc.option(nodeUsage, { nil: undefined }),
+    leaseOwners: fc.array(
+      fc.record({
+        leaseId: uint,
+        user: ascii,
+        address: fc.option(ascii, { nil: undefined }),
+        renewedAgoMs: fc.option(uint, { nil: undefined }),
+      }),
+      { maxLength: 3 },
+    ),
+    revisionTimes: fc.array(fc.record({ revision: uint, wallTimeMs: uint }), { maxLength: 3 }),
   }),
   revisionAtResponse: fc.record({ kind: fc.constant('revisionAtResponse' as const), requestId: uint, revision: uint }),
   transacted: fc.record({

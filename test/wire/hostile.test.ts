@@ -198,9 +198,10 @@ describe('a hello', () => {
         acceptsSnapshotWindow: true,
         acceptsSnapshotProgress: true,
         acceptsConditionDetails: true,
+        inspects: true,
       },
       client: {},
-      server: { earlierIds: ['c0'], relays: true, probesVoters: true },
+      server: { earlierIds: ['c0'], relays: true, probesVoters: true, inspects: true },
     }[name];
     const whole = { ...(known as object), ...later };
     const positions = unpackArray(encode?.([whole as never]) ?? text)[0] as WireValue[];

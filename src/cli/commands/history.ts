@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import type { Change, Difference, Entry, UndoResult } from '../../client/index.js';
+import { inspectionMethod } from '../../client/usage/inspection.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
 import { parseDate } from '../terminal/moment.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
@@ -20,6 +21,7 @@ export function addHistoryCommands(program: Command): void {
 interface HistoryFlags extends ClientFlags {
   readonly limit: number;
   readonly revision?: number;
+  readonly times?: boolean;
 }
 
 function addHistoryCommand(program: Command): void {
@@ -28,12 +30,19 @@ function addHistoryCommand(program: Command): void {
     .argument('<key>', keyHelp, parseKey)
     .option('--limit <count>', 'maximum number of changes', integerParser(1, 10_000), 100)
     .option('--revision <revision>', "start from the key's state at this revision", integerParser(1))
-    .action(async (key: Uint8Array, { limit, revision, ...flags }: HistoryFlags) => {
+    .option('--times', 'also show about when each change was written, in a column after the revision')
+    .action(async (key: Uint8Array, { limit, revision, times, ...flags }: HistoryFlags) => {
       const options = { limit, timeoutMs: flags.timeout, ...(revision === undefined ? {} : { revision }) };
-      const changes = await withClient(flags, (client) => client.history(key, options));
+      const { changes, timesMs } = await withClient(flags, async (client) => {
+        const changes = await client.history(key, options);
+        const revisions = times === true ? changes.map((change) => change.revision) : [];
+        return { changes, timesMs: await client[inspectionMethod]().readRevisionTimes(revisions) };
+      });
       for (const change of changes) {
-        if (flags.json) await writeJson(changeToJson(change));
-        else await writeLine(`${change.revision}\t${formatValue(change.entry)}`);
+        const timeMs = timesMs.get(change.revision);
+        const time = times === true ? [timeMs === undefined ? '-' : new Date(timeMs).toISOString()] : [];
+        if (flags.json) await writeJson({ ...changeToJson(change), timeMs });
+        else await writeLine([change.revision, ...time, formatValue(change.entry)].join('\t'));
       }
     });
 }

@@ -4,7 +4,9 @@ import type { Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { CallOptions, KvorumClient, LeaseReport } from '../../client/index.js';
 import { leaseTimes } from '../../client/leases/lease-times.js';
+import { inspectionMethod } from '../../client/usage/inspection.js';
 import { escapeKey } from '../../base/escapes.js';
+import { ownerColumns } from '../lease-owners.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, integerParser, parseTtl, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
@@ -28,13 +30,19 @@ function addListCommand(lease: Command): void {
     .description(
       'list the leases that you may use: ID, TTL, remaining time, number of keys and, for a TTL lease, "ttl", separated by tabs',
     )
-    .action(async (flags: ClientFlags) => {
-      const leases = await withClient(flags, (client) => listLeases(client, { timeoutMs: flags.timeout }));
+    .option('--owners', 'add the user and the address of the last renewal, after the number of keys; needs root')
+    .action(async (flags: ClientFlags & { readonly owners?: boolean }) => {
+      const { leases, owners } = await withClient(flags, async (client) => {
+        const leases = await listLeases(client, { timeoutMs: flags.timeout });
+        const ids = flags.owners === true ? leases.map(({ id }) => id) : [];
+        return { leases, owners: await client[inspectionMethod]().readLeaseOwners(ids) };
+      });
       for (const report of leases) {
         const { id, ttlMs, remainingMs, keys, holdsTtlKeys } = report;
         const label = holdsTtlKeys ? ['ttl'] : [];
-        if (flags.json) await writeJson(report);
-        else await writeLine([id, formatTtl(ttlMs), formatTtl(remainingMs), keys, ...label].join('\t'));
+        const owner = flags.owners === true ? ownerColumns(owners.get(id)) : [];
+        if (flags.json) await writeJson({ ...report, owner: owners.get(id) });
+        else await writeLine([id, formatTtl(ttlMs), formatTtl(remainingMs), keys, ...owner, ...label].join('\t'));
       }
     });
 }

@@ -1,7 +1,7 @@
 // `kvorum lock` and `kvorum elect`: hold a lock or leadership while a command runs, or print it and hold it
 // until interrupted.
 
-import type { Command } from 'commander';
+import { Option, type Command } from 'commander';
 import { KvorumError, type KvorumClient, type Leader, type Term } from '../../client/index.js';
 import { escapeBytes } from '../../base/escapes.js';
 import { ChildExitError, NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
@@ -20,6 +20,7 @@ import {
 } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { runWhileLockHeld } from './child-process.js';
+import { describeHolder, showLock } from './lock-holders.js';
 
 interface LeaseTtlFlags extends ClientFlags {
   readonly ttl: number;
@@ -29,6 +30,7 @@ interface LockFlags extends LeaseTtlFlags {
   readonly wait?: number;
   readonly shared?: boolean;
   readonly places?: number;
+  readonly show?: boolean;
 }
 
 const defaultTtlMs = 15_000;
@@ -65,7 +67,15 @@ function addLockCommand(program: Command): void {
         'allow this many holders at once (a semaphore); all holders must give the same count',
       ).argParser(integerParser(1, 1_000)),
     )
+    .addOption(
+      new Option(
+        '--show',
+        'do not acquire the lock; list its holders and waiters, with their users and addresses',
+      ).conflicts(['wait', 'shared', 'places']),
+    )
     .action(async (name: string, command: readonly string[], flags: LockFlags) => {
+      if (flags.show && command.length > 0) throw new UsageError('--show cannot be used with a command');
+      if (flags.show) return withClient(flags, (client) => showLock(client, name, flags));
       await withClient(flags, (client) => holdLock(client, name, command, flags), { needsLeader: true });
     });
 }
@@ -92,7 +102,11 @@ async function holdLock(
     };
     const exitCode = await client
       .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
-      .catch((error: unknown) => {
+      .catch(async (error: unknown) => {
+        const isHeld = KvorumError.is(error, 'TIMEOUT') && error.details['waitMs'] !== undefined;
+        const holder = isHeld ? await describeHolder(client, name) : undefined;
+        if (isHeld && holder !== undefined)
+          throw new KvorumError('TIMEOUT', `${error.message}; ${holder}`, { details: error.details, cause: error });
         // Fail even if the command exited on its own: it may have acted without holding the lock.
         throw KvorumError.is(error, 'LOCK_LOST')
           ? new NonZeroResultError('lockLost', `the lock ${name} was lost`)

@@ -160,7 +160,8 @@ export function checkQuota({ nodes }: ClusterObservation): CheckResult {
     const { reachable, quota } = node;
     if (quota === undefined) return reachable ? { measurement: 'off', problems: [] } : undefined;
     const measurement = `${formatBytes(quota.dataBytes)} of ${formatBytes(quota.quotaBytes)}`;
-    const advice = 'Delete keys, or raise store.quotaBytes on every node.';
+    const advice =
+      'Delete keys, or raise store.quotaBytes on every node. kvorum du shows which prefixes hold the data.';
     if (isAtQuota(node)) {
       const message = `the store is at its quota (${measurement}): the node rejects puts while it leads`;
       return { measurement, problems: [criticalProblem(message, advice)] };

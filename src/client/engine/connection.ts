@@ -87,6 +87,8 @@ export class Connection implements LinkOwner, RequestConnection {
   mayBeProxy = false;
   /** The node can relay requests to the leader. */
   canRelay = false;
+  /** The node accepts `inspect` requests. */
+  canInspect = false;
   /** Whether the node accepts the fields that `forOlderRelease` removes. */
   private probesVoters = false;
   /** The leader according to this node, while the connection is ready. */
@@ -481,6 +483,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
     this.canRelay = hello.relays === true;
+    this.canInspect = hello.inspects === true;
     this.probesVoters = hello.probesVoters === true;
     this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);
     this.recordLatency(nowMs - this.openedAtMs);

@@ -12,6 +12,7 @@ import { assertNever, assertDefined } from '../../base/assert.js';
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
+import { isForNamedNode } from '../../wire/clients/requests.js';
 import type { ErrorResponse, LeaderNotice, ServerHello } from '../../wire/clients/responses.js';
 import { AbandonedWriteTracker } from './abandoned-first-write.js';
 import type { Connection, ConnectionEvents } from './connection.js';
@@ -601,7 +602,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
       this.sessions.onSessionExpired(request);
     }
     // A member that the relaying node cannot reach is reported as unreachable at once.
-    const isRelayedStatus = request.request.kind === 'status' && request.request.nodeId !== undefined;
+    const isRelayedStatus = isForNamedNode(request.request) && request.request.nodeId !== undefined;
     const action = isRelayedStatus
       ? 'fail'
       : retryActionFor(isSessionLost ? 'SESSION_EXPIRED' : code, request.isWrite, request.mayHaveEffect);

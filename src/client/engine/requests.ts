@@ -69,6 +69,9 @@ export interface EngineStatus {
   readonly nodeId?: string;
 }
 
+/** Inspects the member `nodeId` through the node at `endpoint`. */
+export type EngineInspect = RequestFromFrame<'inspect'> & { readonly endpoint: string };
+
 /** Upgrades the cluster to this format level. The node at `endpoint` must be the leader. */
 export interface EngineUpgradeFormat {
   readonly kind: 'raiseFormat';
@@ -82,6 +85,7 @@ export type EngineRequest =
   | EngineReadTransaction
   | EngineRead
   | EngineStatus
+  | EngineInspect
   | EngineUpgradeFormat
   | RequestFromFrame<'members' | 'changeMember' | 'join' | 'login'>;
 
@@ -200,7 +204,7 @@ const statusTraits = {
   ...memberRequestTraits,
   category: 'status',
   readFrom: (): ReadFrom => 'leader',
-  endpoint: ({ endpoint }: Extract<EngineRequest, { kind: 'status' | 'raiseFormat' }>) => endpoint,
+  endpoint: ({ endpoint }: Extract<EngineRequest, { kind: 'status' | 'inspect' | 'raiseFormat' }>) => endpoint,
 } as const;
 
 const traitsByRequestKind = {
@@ -262,6 +266,11 @@ const traitsByRequestKind = {
       wantsPlacement: true,
       ...(nodeId === undefined ? {} : { nodeId }),
     }),
+  },
+  inspect: {
+    ...statusTraits,
+    responseKind: 'inspection',
+    buildFrame: ({ endpoint: _endpoint, ...request }, requestId, timeoutMs) => ({ ...request, requestId, timeoutMs }),
   },
   raiseFormat: {
     ...statusTraits,

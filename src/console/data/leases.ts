@@ -8,6 +8,7 @@ export interface Lease {
   readonly remainingMs: number;
   readonly keys: number;
   readonly holdsTtlKeys?: boolean;
+  readonly owner?: { readonly user: string; readonly address?: string } | undefined;
 }
 
 export interface LeasePage {

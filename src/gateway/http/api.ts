@@ -112,15 +112,16 @@ async function serve(backend: Backend, queues: Queues, request: ApiRequest): Pro
     return runRoute(backend, queues, request, match, anonymousPrincipal);
   }
   const principal = await authenticate(backend, request, operationId);
-  request.admit(() => backend.classifyClient(principal));
+  request.admit(
+    () => backend.classifyClient(principal),
+    () => principal.name,
+  );
   // A watch counts also while access control is off, because it outlasts `enable`.
   const isLimited = operationId === 'watch' || (backend.isAccessEnabled() === true && operationId !== 'keepLease');
-  let release = isLimited ? backend.admitRequest(principal, method !== 'GET') : undefined;
+  const caller = { ...withAddress(backend, principal, clientAddress(request.remote)), connection: request.remote };
+  let release = isLimited ? backend.admitRequest(caller, method !== 'GET') : undefined;
   try {
-    const reply = await runRoute(backend, queues, request, match, {
-      ...withAddress(backend, principal, clientAddress(request.remote)),
-      connection: request.remote,
-    });
+    const reply = await runRoute(backend, queues, request, match, caller);
     if (reply.stream === undefined || release === undefined) return reply;
     const stream = releaseOnStreamEnd(reply.stream, request.signal, release);
     release = undefined;

@@ -25,6 +25,11 @@ export class LeaseCapacity {
     return holdsTtlKeys ? this.ttl.count : this.all.count - this.ttl.count;
   }
 
+  /** See `OwnerCounts.entries`. */
+  countsByUser(): Iterable<[string | undefined, number]> {
+    return this.all.owners.entries();
+  }
+
   addLease({ owner, holdsTtlKeys }: CountedLease, by: 1 | -1): void {
     this.all.count += by;
     this.all.owners.add(owner, by);

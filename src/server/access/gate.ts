@@ -95,6 +95,11 @@ export class AccessGate implements AccessChecks {
     return this.options.table.state.isEnabled || this.isEnabledStateUnknown;
   }
 
+  /** See `UserCountLimiter.highestUsage`. */
+  get highestStreamUsage(): ReturnType<GuardedStreams['streamLimiter']['highestUsage']> {
+    return this.streams.streamLimiter.highestUsage();
+  }
+
   /** Serves the request or responds with an error. */
   request(caller: Caller, frame: RequestFrame): void {
     // A login and a join need no user.

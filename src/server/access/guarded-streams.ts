@@ -75,7 +75,7 @@ class GuardedStream implements StreamSource {
 export class GuardedStreams {
   private readonly options: GuardedStreamsOptions;
   private readonly streams = new Set<GuardedStream>();
-  private readonly streamLimiter: UserCountLimiter;
+  readonly streamLimiter: UserCountLimiter;
 
   constructor(options: GuardedStreamsOptions) {
     this.options = options;

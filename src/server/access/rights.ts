@@ -70,6 +70,8 @@ export function requiredRights(request: AccessRequest): Rights {
       return { operation, privilege: 'user', keys: noKeys };
     case 'explainAccess':
       return { operation, privilege: request.user === undefined ? 'user' : 'root', keys: noKeys };
+    case 'inspect':
+      return { operation, privilege: request.subject === 'revisionTimes' ? 'user' : 'root', keys: noKeys };
     case 'listAccess':
       return { operation, privilege: 'root', keys: noKeys };
     case 'raiseFormat':

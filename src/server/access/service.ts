@@ -45,6 +45,11 @@ export class AccessService {
     return this.currentGate()?.isEnabled ?? (this.accessMarker.isSet ? true : undefined);
   }
 
+  /** See `UserCountLimiter.highestUsage`. */
+  get highestStreamUsage(): AccessGate['highestStreamUsage'] {
+    return this.currentGate()?.highestStreamUsage;
+  }
+
   /** As this node knows them; `undefined` without a replica, and for a principal that is not a user. */
   permissionsOf({ name }: Principal): UserPermissions | undefined {
     return this.currentGate()?.authorizer.table.permissions.forPrincipal(name);

@@ -29,6 +29,19 @@ export class UserCountLimiter {
     this.table = table;
   }
 
+  /** The user that has the largest share of its limit in use, if any user has a limit. */
+  highestUsage(): { readonly user: string; readonly used: number; readonly limit: number } | undefined {
+    const table = this.table();
+    if (table?.state.isEnabled !== true) return undefined;
+    let highest: ReturnType<UserCountLimiter['highestUsage']>;
+    for (const [user, used] of this.countsByUser) {
+      const limit = user === undefined ? undefined : table.users.get(user)?.limits[this.limitName];
+      if (user === undefined || limit === undefined) continue;
+      if (highest === undefined || used / limit > highest.used / highest.limit) highest = { user, used, limit };
+    }
+    return highest;
+  }
+
   /** Returns the function that frees the slot, which may be called repeatedly, or `OVERLOADED`. */
   acquireSlot(principal: Principal): (() => void) | KvorumError {
     const { countsByUser, limitName } = this;
@@ -129,6 +142,8 @@ function rateLimitError(
 function isRateLimitExempt(frame: RateLimitedFrame): boolean {
   // Logins and joins have their own limits, and must not depend on what `anonymous` has used.
   if (frame.kind === 'login' || frame.kind === 'join') return true;
+  // An operator must be able to see who is at a limit.
+  if (frame.kind === 'inspect') return frame.subject === 'usage';
   // A client that has missed a renewal reads the time left of that lease.
   if (frame.kind !== 'write') return frame.kind === 'leases' && frame.limit === 1;
   try {

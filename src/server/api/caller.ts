@@ -61,6 +61,8 @@ export interface Caller {
   readonly limits: CallerLimits;
   /** The source address, for per-address limits. Empty for this machine, which is exempt from them. */
   readonly address: string;
+  /** The source address for reports of usage, also for this machine. Default: `address`. */
+  readonly remoteAddress?: string;
   /**
    * Whether the caller can decode a session slot (a short id that replaces the session id in later writes) in
    * a response. An older client would close its connection.

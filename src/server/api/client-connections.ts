@@ -15,7 +15,7 @@ import {
 import { KvorumError, type Outcome } from '../../base/errors.js';
 import { sharedEncodingBytesMin } from '../../base/sharing.js';
 import { commandLevels } from '../../kv/format-level.js';
-import type { ClientFrame, OpenStream, PingRequest } from '../../wire/clients/requests.js';
+import { isForNamedNode, type ClientFrame, type OpenStream, type PingRequest } from '../../wire/clients/requests.js';
 import type { LeaderNotice, ServerFrame, ServerHello, StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import { isProtocol2Hello, protocol2RejectionMessage, rejectProtocol2 } from '../../wire/clients/protocol-2.js';
 import { isRoutedRead, readRouteFormatLevel } from '../../wire/clients/read-routes.js';
@@ -39,11 +39,14 @@ import { getDelegatedCaller, type LinkRequester } from './delegated-caller.js';
 import { adaptToProtocol3 } from './protocol-3.js';
 import { RequestScheduler } from './request-scheduler.js';
 import type { StreamCaller } from './streams.js';
+import type { ResponseObserver, UsageRecorder } from './usage-recorder.js';
 
 /** The part of `Network` that client connections use. */
 export interface ClientLinks extends Omit<Network, 'dial' | 'stopDialing'> {
   /** See `InProcessClient.takeRequester`. Only links inside the process have it. */
   takeRequester?(link: LinkId, requestId: number): LinkRequester | undefined;
+  /** See `InProcessClient.requesterAddress`. */
+  requesterAddress?(link: LinkId): string | undefined;
 }
 
 export interface ClientConnectionsOptions {
@@ -72,6 +75,7 @@ export interface ClientConnectionsOptions {
    */
   readonly connectionLimiter?: { acquireSlot(principal: Principal): (() => void) | KvorumError } | undefined;
   readonly readRoutes?: Pick<ReadRoutes, 'onRead' | 'onClosed'> | undefined;
+  readonly meter?: UsageRecorder | undefined;
   handleRequest(caller: Caller, frame: RequestFrame): void;
   /** Relays a request that needs another node, and returns whether it did. */
   tryRelay(caller: Caller, frame: RequestFrame): boolean;
@@ -126,6 +130,9 @@ class ClientConnection implements StreamCaller, RoutedClient {
   /** The client has sent no request since the current search for idle clients started. */
   isIdleCandidate = false;
   outbox: ServerFrame[] = [];
+  remoteAddress = '';
+  /** By request id, for the pending requests whose responses the usage meter wants. */
+  observers: Map<number, ResponseObserver> | undefined = undefined;
   private readonly clients: ClientConnections;
 
   constructor(link: LinkId, principal: Principal, limits: CallerLimits, clients: ClientConnections) {
@@ -150,8 +157,14 @@ class ClientConnection implements StreamCaller, RoutedClient {
 
   /** Queues the response. It is sent at the end of the tick. */
   respond(frame: ResponseFrame): void {
+    if (this.observers !== undefined) this.notifyObserver(this.observers, frame);
     if (this.requests.end(frame.requestId))
       this.clients.enqueue(this, this.isProtocol3 ? adaptToProtocol3(frame) : frame);
+  }
+
+  private notifyObserver(observers: Map<number, ResponseObserver>, frame: ResponseFrame): void {
+    observers.get(frame.requestId)?.(frame);
+    observers.delete(frame.requestId);
   }
 
   sendReadRoute(followerId: string | undefined): void {
@@ -200,6 +213,7 @@ export class ClientConnections {
 
   accept(link: LinkId, principal = toPrincipal(this.options.network.getIdentity(link))): void {
     const client = new ClientConnection(link, principal, this.options.limits, this);
+    client.remoteAddress = this.options.network.getOrigin(link)?.address ?? '';
     this.clientsByLink.set(link, client);
     this.options.timers.set(handshakeTimeoutMs, () => {
       if (client.isProtocol2) this.disconnect(client, 'PROTOCOL', protocol2RejectionMessage);
@@ -332,17 +346,29 @@ export class ClientConnections {
   private handleRequest(client: ClientConnection, frame: RequestFrame): void {
     client.isIdleCandidate = false;
     const requester = this.options.network.takeRequester?.(client.link, frame.requestId);
+    const address = this.options.network.requesterAddress?.(client.link) ?? client.remoteAddress;
+    const observer = this.options.meter?.onRequest(client.principal, address, frame);
     const excess = this.options.rateLimiter?.charge(client.principal, frame);
-    if (excess !== undefined) return this.enqueue(client, errorResponse(frame.requestId, excess.code, excess.message));
+    if (excess !== undefined)
+      return this.refuse(client, errorResponse(frame.requestId, excess.code, excess.message), observer);
     if (client.supportsReadRoutes && isRoutedRead(frame)) this.options.readRoutes?.onRead(client);
     if (client.requests.begin(frame)) {
-      const mayLeave = client.wantsRelay || frame.kind === 'status';
+      if (observer !== undefined) {
+        client.observers ??= new Map();
+        client.observers.set(frame.requestId, observer);
+      }
+      const mayLeave = client.wantsRelay || isForNamedNode(frame);
       const caller = requester === undefined ? client : getDelegatedCaller(client, requester);
       if (!mayLeave || !this.options.tryRelay(caller, frame)) this.options.handleRequest(caller, frame);
       return;
     }
     const message = `this connection has more than ${client.limits.requestsMax} pending requests; send fewer at a time or raise limits.connectionRequestsMax`;
-    this.enqueue(client, errorResponse(frame.requestId, 'OVERLOADED', message));
+    this.refuse(client, errorResponse(frame.requestId, 'OVERLOADED', message), observer);
+  }
+
+  private refuse(client: ClientConnection, response: ResponseFrame, observer: ResponseObserver | undefined): void {
+    observer?.(response);
+    this.enqueue(client, response);
   }
 
   private handleHello(client: ClientConnection, hello: Extract<ClientFrame, { kind: 'hello' }>): void {
@@ -376,6 +402,7 @@ export class ClientConnections {
 
   /** Throws the error, after sending it in a frame that tells the client whether a retry can help. */
   private rejectHandshake(client: ClientConnection, error: KvorumError): never {
+    this.options.meter?.onFailure(client.principal, client.remoteAddress, error.code);
     const frames = [errorResponse(0, error.code, error.message)];
     for (const message of encodeServerMessages(frames)) this.options.network.send(client.link, message);
     throw error;
@@ -409,8 +436,10 @@ export class ClientConnections {
    */
   private connectionUsage(client: ClientConnection): ConnectionSlotUsage {
     const kind = this.options.classifyClient?.(client.principal) ?? 'user';
-    if (client.requests.count > 0 || this.options.streams.has(client)) return { client: kind, activity: 'busy' };
-    return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle' };
+    const principalName = client.principal.name;
+    if (client.requests.count > 0 || this.options.streams.has(client))
+      return { client: kind, activity: 'busy', principalName };
+    return { client: kind, activity: kind === 'user' ? 'quiet' : 'idle', principalName };
   }
 
   /**

@@ -14,6 +14,8 @@ export interface InProcessClient {
    * for each request that it receives, in the order of the ids. Throwing a `KvorumError` closes the link.
    */
   takeRequester(requestId: number): LinkRequester | undefined;
+  /** The source address of the request that `takeRequester` was last called for, for reports of usage. */
+  requesterAddress?(): string | undefined;
   onMessage(message: Uint8Array): void;
   /** Not called for a link that the client closed. */
   onClosed(reason: string): void;
@@ -97,6 +99,10 @@ export class InProcessLinks implements ClientLinks {
 
   takeRequester(link: LinkId, requestId: number): LinkRequester | undefined {
     return this.links.get(link)?.client.takeRequester(requestId);
+  }
+
+  requesterAddress(link: LinkId): string | undefined {
+    return this.links.get(link)?.client.requesterAddress?.();
   }
 
   getOrigin(): undefined {

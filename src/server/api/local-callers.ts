@@ -55,6 +55,10 @@ class LocalLink implements StreamCaller {
     this.ignoresWatchProgress = caller.ignoresWatchProgress ?? false;
   }
 
+  get remoteAddress(): string {
+    return this.caller.remoteAddress ?? this.address;
+  }
+
   get isGone(): boolean {
     return this.isClosed || this.caller.isGone;
   }

@@ -103,7 +103,7 @@ export class Requests {
   }
 
   /** `allowed` is the command of a write that access control has decoded and allowed. */
-  receive(caller: Caller, frame: RequestFrame, allowed?: ClientCommand): void {
+  receive(caller: Caller, frame: Exclude<RequestFrame, { kind: 'inspect' }>, allowed?: ClientCommand): void {
     if (isReadFrame(frame)) return this.options.reads.submit(caller, frame);
     switch (frame.kind) {
       case 'write':

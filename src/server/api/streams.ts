@@ -11,6 +11,7 @@ import type { CloseStream, OpenStream, StreamCredit } from '../../wire/clients/r
 import type { StreamData, StreamEnd } from '../../wire/clients/responses.js';
 import type { NodeEvent } from '../events.js';
 import { isStorageFailure, type Caller } from './caller.js';
+import type { UsageRecorder } from './usage-recorder.js';
 
 /** A caller that reads streams. */
 export interface StreamCaller extends Caller {
@@ -62,6 +63,7 @@ export interface StreamsOptions {
   readonly report: EventReporter<NodeEvent>;
   readonly streamsMax: number;
   readonly sliceMs: Millis;
+  readonly meter?: UsageRecorder | undefined;
   /** Requests a call to `flush` at the end of this tick. */
   scheduleFlush(): void;
   /** Runs the callback in a later tick. */
@@ -155,6 +157,11 @@ export class Streams {
   /** Streams that are open now. */
   get count(): number {
     return this.openCount;
+  }
+
+  /** Each caller with the number of its open streams, if it has any. */
+  *countsByCaller(): Iterable<readonly [Caller, number]> {
+    for (const { caller, openCount } of this.streamsByCaller.values()) if (openCount > 0) yield [caller, openCount];
   }
 
   /** Whether the caller has a stream that is open. */
@@ -295,6 +302,7 @@ export class Streams {
     }
     if (served < waiting.length) reader.readyStreams = [...waiting.slice(served), ...reader.readyStreams];
     if (frames.length > 0) caller.sendFrames(frames);
+    if (bytes > 0) this.options.meter?.onStreamed(caller.principal, caller.remoteAddress ?? caller.address, bytes);
     this.enqueue(reader);
     return bytes;
   }
@@ -318,6 +326,8 @@ export class Streams {
     }
     const { pendingEnd } = stream;
     if (pendingEnd !== undefined) {
+      const { principal, address, remoteAddress = address } = stream.callerStreams.caller;
+      this.options.meter?.onFailure(principal, remoteAddress, pendingEnd.code);
       frames.push(pendingEnd);
       bytes += frameOverheadBytes + pendingEnd.message.length;
       this.removeStream(stream);

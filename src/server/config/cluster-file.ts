@@ -20,6 +20,7 @@ import { backupSchema, type BackupConfig } from './backup.js';
 import { readCgroupMemoryLimit } from './cgroup.js';
 import { etcdSchema, findAdvertiseProblem, type EtcdConfig } from './etcd.js';
 import { httpSchema, type HttpConfig } from './http.js';
+import { metricsSchema, type MetricsConfig } from './metrics.js';
 import { jwtSchema, type JwtConfig } from './jwt.js';
 import { countFittingClients, defaultBufferedBytesMax, splitMemoryBudget } from './memory-budget.js';
 import {
@@ -61,6 +62,8 @@ export interface ClusterConfig {
   readonly etcd?: EtcdConfig | undefined;
   /** Accepts the JWTs of one issuer as tokens. Off by default. */
   readonly jwt?: JwtConfig | undefined;
+  /** The metrics that are off by default. */
+  readonly metrics?: MetricsConfig | undefined;
   /** The settings of the audit log. */
   readonly audit?: AuditConfig | undefined;
   /** The settings of scheduled backups, which are off by default. */
@@ -137,6 +140,7 @@ export const clusterFileSchema = z.strictObject({
   etcd: etcdSchema.optional(),
   jwt: jwtSchema.optional(),
   audit: auditSchema.optional(),
+  metrics: metricsSchema.optional(),
   backup: backupSchema.optional(),
 });
 
@@ -175,6 +179,7 @@ function knownFieldsAt(path: readonly PropertyKey[]): string[] {
   if (part === 'etcd') return Object.keys(etcdSchema.shape);
   if (part === 'jwt') return Object.keys(jwtSchema.shape);
   if (part === 'audit') return Object.keys(auditSchema.shape);
+  if (part === 'metrics') return Object.keys(metricsSchema.shape);
   if (part === 'backup') return Object.keys(backupSchema.shape);
   if (part === 'http') return Object.keys(httpSchema.shape);
   const settings = Object.entries(nodeSettings).find(([group]) => group === part)?.[1];
@@ -298,6 +303,7 @@ export function parseClusterConfig(json: unknown, source: string, memoryBudgetBy
     etcd: parsed.data.etcd,
     jwt: parsed.data.jwt,
     audit: parsed.data.audit,
+    metrics: parsed.data.metrics,
     backup: parsed.data.backup,
   };
 }

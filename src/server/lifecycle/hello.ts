@@ -68,5 +68,6 @@ export function buildServerHello(view: ClusterView, running: RunningState): Serv
     clusterTimeMs: replica.clusterTimeMs,
     relays: true,
     probesVoters: true,
+    inspects: true,
   };
 }

@@ -414,6 +414,11 @@ const logMessages = {
     fields: ({ level, code }) => ({ formatLevel: level, code }),
     isUnauthenticated: true,
   },
+  clientLimitNear: {
+    level: 'warn',
+    text: ({ what, used, limit, setting, user, userCount, address }) =>
+      `${what} use ${used} of their limit of ${limit} (${setting}); the user ${user} has ${userCount}, most of them from ${address}; see kvorum top`,
+  },
   // Space.
   diskNearlyFull: { level: 'warn', conditionKey: 'diskSpace', text: () => 'disk nearly full: rejecting puts' },
   diskHasRoom: { level: 'warn', conditionKey: 'diskSpace', text: () => 'disk space is available again' },

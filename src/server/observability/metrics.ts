@@ -16,9 +16,12 @@ import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
 import type { CertificateReloader } from '../tls/cert-reloader.js';
 import { reportedUsersMax, type ClientExpiries } from '../tls/client-expiries.js';
 
-/** The objects that metrics are read from. */
-export interface MetricSource {
-  readonly node: ServerNode;
+/** The objects that metrics are read from. */ import {
+  usageMetrics,
+  type UsageMetricSource,
+} from './usage-metrics.js';
+
+export interface MetricSource extends UsageMetricSource {
   readonly listeners: {
     readonly isExposed: boolean;
     readonly certificates: Pick<CertificateReloader, 'remainingValidityMs' | 'caExpiries'> | undefined;
@@ -449,6 +452,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     sourceModule: 'kv',
     read: ({ node }) => usageRatio(node.stateMachine?.leaseUsage),
   },
+  ...usageMetrics,
   kvorum_clients: {
     type: 'gauge',
     help: 'Open client connections.',

@@ -55,6 +55,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     acceptsSnapshotWindow: true,
     acceptsSnapshotProgress: true,
     acceptsConditionDetails: true,
+    inspects: true,
   };
 }
 

@@ -252,6 +252,10 @@ export class Peers implements RelayLinks {
     return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.exchangesConditions === true;
   }
 
+  inspects(peer: NodeId): boolean {
+    return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.inspects === true;
+  }
+
   /** Queues a frame about this member's condition, like `send`. An older release would close the link, so it gets none. */
   sendCondition(peer: NodeId, frame: ConditionFrame | SpaceReport | StoreProbeFrame | PriorityFrame): void {
     const acceptsDetails = this.outboundByPeer.get(peer)?.handshake?.acceptor.acceptsConditionDetails === true;

@@ -4,7 +4,8 @@
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { findNewestFeature, type FormatSupport } from '../../kv/format-level.js';
-import { forOlderRelease } from '../../wire/clients/requests.js';
+import { tooOldToInspectError } from '../../wire/clients/inspection.js';
+import { forOlderRelease, isForNamedNode } from '../../wire/clients/requests.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import { errorResponse, isJwtNoLongerValid, type Caller } from '../api/caller.js';
@@ -42,12 +43,13 @@ export class Relay {
    */
   tryRelay(caller: Caller, frame: RequestFrame, onLeader = needsLeader(frame)): boolean {
     const { nodeId, leaderId } = this.options;
-    const peer = frame.kind === 'status' ? frame.nodeId : onLeader ? leaderId() : undefined;
+    const peer = isForNamedNode(frame) ? frame.nodeId : onLeader ? leaderId() : undefined;
     if (peer === undefined || peer === nodeId) return false;
     // Only this node can tell that a JWT has ended, so it refuses the request itself.
     if (caller.principal.jwt !== undefined && isJwtNoLongerValid(caller.principal, this.options.clock.wallMs()))
       return false;
-    const rejection = frame.kind === 'write' ? this.checkPeerSupport(peer, frame.command) : undefined;
+    const rejection =
+      frame.kind === 'write' ? this.checkPeerSupport(peer, frame.command) : this.checkInspection(peer, frame);
     if (rejection !== undefined) {
       caller.respond(errorResponse(frame.requestId, rejection.code, rejection.message));
       return true;
@@ -93,6 +95,13 @@ export class Relay {
   /** Fails the requests that this node has relayed. */
   closeAll(reason: string): void {
     this.sender.closeAll(reason);
+  }
+
+  /** An older peer would close the link on an `inspect` request. */
+  private checkInspection(peer: NodeId, { kind }: RequestFrame): KvorumError | undefined {
+    const { links } = this.options;
+    if (kind !== 'inspect' || links.relayStateFor(peer) === 'down' || links.inspects(peer)) return undefined;
+    return tooOldToInspectError(peer);
   }
 
   /**

@@ -14,7 +14,7 @@ import {
   WriteScheduler,
 } from '../../base/scheduling/write-scheduler.js';
 import { encodeClientMessages } from '../../wire/clients/request-codec.js';
-import type { PingRequest } from '../../wire/clients/requests.js';
+import { isForNamedNode, type PingRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import { isResponseFrame, type PongResponse } from '../../wire/clients/responses.js';
 import { peekCommand } from '../../wire/commands/command-codec.js';
@@ -160,7 +160,7 @@ export class RelaySender {
    */
   onLeaderChanged(leaderId: NodeId): void {
     const message = `the leader changed to node ${leaderId} after the request was forwarded`;
-    this.failMatching(({ peer, frame }) => peer !== leaderId && frame.kind !== 'status', 'UNAVAILABLE', message);
+    this.failMatching(({ peer, frame }) => peer !== leaderId && !isForNamedNode(frame), 'UNAVAILABLE', message);
   }
 
   closeAll(reason: string): void {

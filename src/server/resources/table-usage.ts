@@ -3,8 +3,8 @@
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { TableUsage } from '../../kv/tables/usage.js';
 
-/** The alerts for these tables have the same threshold. */
-const warningRatio = 0.8;
+/** The alerts for these tables, and for watches and connections, have the same threshold. */
+export const warningRatio = 0.8;
 
 export function usageRatio(usage: TableUsage | undefined): number {
   return usage === undefined ? 0 : usage.used / usage.limit;

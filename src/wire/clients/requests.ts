@@ -32,6 +32,7 @@ import {
 import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { accessNameField } from './access.js';
 import { consistencyField, readConsistency, writeConsistency } from './consistency.js';
+import { inspectFrame } from './inspection.js';
 
 /** Chosen by the client, and ascending within a connection. */
 const requestId = count;
@@ -336,6 +337,7 @@ export const clientFrames = {
   explainAccess: explainAccessFrame,
   whoami: whoamiFrame,
   login: loginFrame,
+  inspect: inspectFrame,
 } as const;
 
 export type ClientFrame = FrameValue<(typeof clientFrames)[keyof typeof clientFrames]>;
@@ -345,6 +347,13 @@ export type ReadFrame = Extract<ClientFrame, FieldValues<typeof readRequestField
 
 export function isReadFrame(given: ClientFrame): given is ReadFrame {
   return 'consistency' in given;
+}
+
+/** Whether the request is for the member that it names, whichever node leads. */
+export function isForNamedNode<T extends { readonly kind: string }>(
+  frame: T,
+): frame is Extract<T, { readonly kind: 'status' | 'inspect' }> {
+  return frame.kind === 'status' || frame.kind === 'inspect';
 }
 
 /** The request without the fields that a node of release 0.3.0 or older cannot decode. It serves the rest of it. */

@@ -46,6 +46,7 @@ import {
   tokenRow,
   userRow,
 } from './access.js';
+import { inspectionFrame } from './inspection.js';
 import { changeRecordRow, fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
 import { nodeHealthRow, nodePlacementRow, nodeStatusRow } from './status.js';
 
@@ -90,6 +91,8 @@ const serverHelloFrame = defineHelloFrame(
     relays: optional(boolean),
     /** The node accepts a `members` request with `probes`, and a `status` request with `wantsPlacement`. */
     probesVoters: optional(boolean),
+    /** The node accepts `inspect` requests. */
+    inspects: optional(boolean),
   },
 );
 export type ServerHello = FrameValue<typeof serverHelloFrame>;
@@ -463,6 +466,7 @@ export const serverFrames = {
   accessExplained: accessExplanationFrame,
   identity: identityFrame,
   loggedIn: loginResponse,
+  inspection: inspectionFrame,
 } as const;
 
 export type ServerFrame = FrameValue<(typeof serverFrames)[keyof typeof serverFrames]>;

@@ -60,6 +60,8 @@ const peerHelloFrame = defineHelloFrame(
     acceptsSnapshotProgress: optional(boolean),
     /** The sender accepts a `condition` with `disconnectedPeers` and `slowSyncMs`. */
     acceptsConditionDetails: optional(boolean),
+    /** The sender accepts relayed `inspect` requests. */
+    inspects: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;

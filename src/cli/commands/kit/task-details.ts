@@ -2,15 +2,17 @@
 // and cannot begin a line of its own.
 
 import { escapeControls } from '../../../base/escapes.js';
+import type { LeaseOwner } from '../../../client/usage/inspection.js';
 import type { ErrorDetails } from '../../../kit/common/errors.js';
 import type { TaskDetails, TaskStatus, TaskWait, ValuePreview } from '../../../kit/task/types.js';
+import { describeOwner } from '../../lease-owners.js';
 import { formatError, formatTime } from './shared.js';
 
 type Field = readonly [label: string, value: string | number | undefined];
 
 const labelWidth = 13;
 
-export function formatTaskDetails(task: TaskDetails): string[] {
+export function formatTaskDetails(task: TaskDetails, workerOwner?: LeaseOwner): string[] {
   const time = (timeMs: number | undefined): string | undefined =>
     timeMs === undefined ? undefined : formatTime(timeMs);
   const fields: Field[] = [
@@ -28,6 +30,7 @@ export function formatTaskDetails(task: TaskDetails): string[] {
     ['waits for', formatWait(task.waitingFor)],
     ['ended', time(task.endedMs)],
     ['worker', task.worker],
+    ['  owner', workerOwner && describeOwner(workerOwner)],
     ['decision', task.decision],
     ['event type', task.eventType],
     ['input', formatValue(task.input)],

@@ -13,6 +13,7 @@ import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { addScheduleCommands } from './schedules.js';
 import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 import { describeLeftovers, formatTaskDetails } from './task-details.js';
+import { addWorkersCommand, findWorkerOwner } from './task-workers.js';
 import { addLimitCommands } from './task-limits.js';
 
 interface PageFlags extends ClientFlags {
@@ -53,6 +54,7 @@ export function addTaskCommands(program: Command): void {
     .option('--limit <n>', 'print at most this many tasks', integerParser(1))
     .option('--after <id>', 'with --state dead: start after this ID, the last of the previous page', parseNonEmpty)
     .action(printTasks);
+  addWorkersCommand(command('workers'));
   const idHelp = 'the ID of the task, as printed by list';
   command('show')
     .description("show a task's input, result and steps, and its error with the stack and causes")
@@ -140,13 +142,14 @@ async function showTask(
   id: string,
   flags: ClientFlags & { readonly maxLength?: number },
 ): Promise<void> {
-  const details = await withClient(flags, (client) =>
-    new TaskAdmin(client, prefix).inspect(id, {
-      charactersMax: flags.maxLength,
-    }),
-  );
-  if (details === undefined) throw taskNotFoundError(prefix, id);
-  await (flags.json ? writeJson(details) : writeLine(formatTaskDetails(details).join('\n')));
+  await withClient(flags, async (client) => {
+    const details = await new TaskAdmin(client, prefix).inspect(id, { charactersMax: flags.maxLength });
+    if (details === undefined) throw taskNotFoundError(prefix, id);
+    const { worker } = details;
+    const workerOwner = worker === undefined ? undefined : await findWorkerOwner(client, prefix, worker, flags.timeout);
+    if (flags.json) await writeJson({ ...details, workerOwner });
+    else await writeLine(formatTaskDetails(details, workerOwner).join('\n'));
+  });
 }
 
 function parseJson(text: string): unknown {

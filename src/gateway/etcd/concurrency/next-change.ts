@@ -38,7 +38,8 @@ export function waitForNextChange(
       settle();
     };
     const cancel = (): void => finish(() => reject(etcdErrors.cancelled));
-    const watch = context.backend.watch(request, call.principal, creditBytes, {
+    const principal = { ...call.principal, connection: call.connection };
+    const watch = context.backend.watch(request, principal, creditBytes, {
       onEvents: (events, bytes) => {
         for (const event of events) {
           if (event.kind === 'changes') return finish(() => resolve(event.revision));

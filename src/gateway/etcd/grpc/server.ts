@@ -182,7 +182,8 @@ export class GrpcServer {
       if (classifyClient(call.principal) === 'user') client = 'user';
     }
     const isIdle = clock.nowMs() - idleSinceMs >= socket.idleAfterMs;
-    return { client, activity: exchanges.size > 0 ? 'busy' : isIdle ? 'idle' : 'quiet' };
+    const principalName = (slots.lastPrincipal ?? principal).name;
+    return { client, activity: exchanges.size > 0 ? 'busy' : isIdle ? 'idle' : 'quiet', principalName };
   }
 
   private onRequest(client: ClientConnection, stream: Http2Stream, head: RequestHead | undefined): void {

@@ -76,7 +76,11 @@ export class JsonGateway {
       // The caller is known once the call has been authenticated.
       const caller: { call?: EtcdCall } = {};
       const certified = toPrincipal(request.identity);
-      request.admit(() => this.backend.classifyClient(caller.call?.principal ?? certified));
+      const principalOf = (): EtcdCall['principal'] => caller.call?.principal ?? certified;
+      request.admit(
+        () => this.backend.classifyClient(principalOf()),
+        () => principalOf().name,
+      );
       const body = await request.readBodyBytes(bodyBytesMax);
       const parse = (): Request[] => parseRequests(name, body);
       const messages = body.length < largeBodyBytes ? parse() : await this.parseQueue.run(parse, request.signal);

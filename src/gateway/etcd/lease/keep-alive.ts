@@ -5,7 +5,7 @@
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
-import { principalKey } from '../../context.js';
+import { principalKey, remoteAddressOf } from '../../context.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
@@ -80,7 +80,7 @@ export class KeepAliveBatcher {
     const { context } = this;
     if (!isLeaseId(ID)) return { header: context.buildHeader(), ID };
     while (!call.isCancelled) {
-      const { indexByLeaseId, result } = this.getOrCreateBatch(call.principal);
+      const { indexByLeaseId, result } = this.getOrCreateBatch({ ...call.principal, connection: call.connection });
       const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
       indexByLeaseId.set(Number(ID), position);
       this.pendingRequestCount++;
@@ -98,7 +98,8 @@ export class KeepAliveBatcher {
   }
 
   private getOrCreateBatch(principal: Principal): RenewalBatch {
-    const name = principalKey(principal);
+    // Each address has its own batch, so that the node can report where a lease is renewed from.
+    const name = `${principalKey(principal)}\n${remoteAddressOf(principal)}`;
     const open = this.batchesByPrincipal.get(name);
     if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;

@@ -133,7 +133,8 @@ export class Watcher implements WatchListener, RevisionEventCollector {
       previous,
       resync: false,
     } as const;
-    this.handle = context.backend.watch(watch, call.principal, creditBytes, this);
+    const principal = { ...call.principal, connection: call.connection };
+    this.handle = context.backend.watch(watch, principal, creditBytes, this);
     if (!this.handle.isAccepted()) return new Promise((resolve) => (this.onCreateResponse = resolve));
     this.sendCreated();
     return undefined;

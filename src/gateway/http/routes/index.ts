@@ -23,6 +23,7 @@ import { tokenRoutes } from './tokens.js';
 import { transactionRoute } from './transactions.js';
 import { treeRoute } from './tree.js';
 import { ttlRoutes } from './ttl.js';
+import { usageRoute } from './usage.js';
 import { watchRoute } from './watch.js';
 
 let cachedDocument: Json | undefined;
@@ -51,6 +52,7 @@ export const routes: readonly Route[] = [
   ...lockRoutes,
   lockListRoute,
   ...clusterRoutes,
+  usageRoute,
   ...loginRoutes,
   ...accessRoutes,
   ...tokenRoutes,

@@ -2,13 +2,14 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
+import { inspectionMethod } from '../../../client/internal.js';
 import type { Guard, RenewLeasesOperation } from '../../../kv/commands.js';
 import type { LeaseSummary } from '../../../wire/clients/responses.js';
 import type { Backend, Command } from '../../backend.js';
 import { revokeOrdinaryLease } from '../../lease-revocation.js';
 import { parseGuard } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
-import { callParameters, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
+import { callParameters, flagSchema, integerSchema, keySchema, leaseIdSchema, ttlMsSchema } from '../parameters.js';
 import { jsonReply, keyToJson, type Json } from '../reply.js';
 import { defineRoute, type Route } from '../route.js';
 import { countSchema, keyFields, openApiComponent, writeResultSchema } from '../schemas.js';
@@ -27,10 +28,23 @@ const leaseSummaryFields = {
   keys: countSchema.describe('The number of keys that are attached to the lease.'),
   holdsTtlKeys: z.boolean().optional().describe('True for a TTL lease, which keys with a TTL share. Otherwise absent.'),
 };
+const ownerSchema = openApiComponent(
+  'LeaseOwner',
+  z.object({
+    user: z.string(),
+    address: z.string().optional().describe('The address of the last renewal, if a node remembers it.'),
+    renewedAgoMs: countSchema.optional(),
+  }),
+);
 const leaseSchema = openApiComponent('Lease', z.object({ id: leaseIdSchema, ttlMs: countSchema.optional() }));
 const leaseListSchema = openApiComponent(
   'LeaseList',
-  z.object({ leases: z.array(openApiComponent('LeaseReport', z.object(leaseSummaryFields))), more: z.boolean() }),
+  z.object({
+    leases: z.array(
+      openApiComponent('LeaseReport', z.object({ ...leaseSummaryFields, owner: ownerSchema.optional() })),
+    ),
+    more: z.boolean(),
+  }),
 );
 const leaseDetailsSchema = openApiComponent(
   'LeaseDetails',
@@ -81,6 +95,7 @@ export const leaseRoutes: readonly Route[] = [
         .enum(['ordinary', 'ttl'], 'must be ordinary or ttl')
         .optional()
         .describe('Only ordinary leases, or only TTL leases. Default: both.'),
+      owners: flagSchema('Adds the owner of each lease. Under access control, it needs root.'),
       ...callParameters,
     },
     responses: { 200: { description: 'One page of leases.', schema: leaseListSchema } },
@@ -92,7 +107,16 @@ export const leaseRoutes: readonly Route[] = [
         scanLimits: { leaseKind: parameters.kind },
       } as const;
       const { leases, more } = await backend.query(query, callOptions);
-      return jsonReply({ leases: leases.map((lease) => leaseToJson(backend, lease)), more });
+      const { principal, timeoutMs } = callOptions;
+      const ids = leases.map(({ leaseId }) => leaseId);
+      const owners =
+        parameters.owners === true
+          ? await backend.withClient(principal, (client) =>
+              client[inspectionMethod]({ timeoutMs }).readLeaseOwners(ids),
+            )
+          : undefined;
+      const described = leases.map((lease) => ({ ...leaseToJson(backend, lease), owner: owners?.get(lease.leaseId) }));
+      return jsonReply({ leases: described, more });
     },
   }),
   defineRoute({

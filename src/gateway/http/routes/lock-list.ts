@@ -4,13 +4,7 @@
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
-import {
-  modesConflict,
-  parseContenders,
-  permitCount,
-  type Contender,
-  type ContenderMode,
-} from '../../../client/internal.js';
+import { markHolders, parseContenders, type Contender } from '../../../client/internal.js';
 import type { LeaseId } from '../../../kv/commands.js';
 import { callParameters, integerSchema, keySchema } from '../parameters.js';
 import { invalidArgumentError } from '../problem.js';
@@ -128,15 +122,7 @@ async function readLock(context: RouteContext, name: string, budget: ReadBudget)
   const contenders = await readContenders(context, `${name}/`, budget);
   // Keys do not sort by arrival, so a part of the wait queue would not show who holds the lock.
   if (contenders === undefined) return [{ name, contenders: [], isTooLarge: true }];
-  const earlier = new Map<ContenderMode, number>();
-  const described = contenders.map((one) => {
-    const mode = parseLockMode(one);
-    let blockers = 0;
-    for (const [other, times] of earlier) if (modesConflict(mode, other)) blockers += times;
-    earlier.set(mode, (earlier.get(mode) ?? 0) + 1);
-    const isHolder = blockers < permitCount(mode);
-    return { key: one.key, lease: one.entry.leaseId, token: one.token, mode, isHolder };
-  });
+  const described = markHolders(contenders);
   return described.length === 0 ? [] : [{ name, contenders: described, isTooLarge: false }];
 }
 
@@ -159,10 +145,4 @@ function readContenders(
     }
     return parseContenders(prefix, entries);
   });
-}
-
-/** The key of a candidate in an election, or of a lock of etcd's clients, can hold any value. */
-function parseLockMode({ entry }: Contender): ContenderMode {
-  const text = entry.value.length > 32 ? '' : Buffer.from(entry.value).toString();
-  return /^(shared|places \d+)$/.test(text) ? (text as ContenderMode) : 'exclusive';
 }

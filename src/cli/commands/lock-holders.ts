@@ -1,0 +1,47 @@
+// `kvorum lock --show`: lists the holders and waiters of a lock or an election, with their owners.
+
+import type { KvorumClient } from '../../client/index.js';
+import { markHolders, type MarkedContender } from '../../client/recipes/holders.js';
+import { readWaitQueue } from '../../client/recipes/wait-queue.js';
+import { describeOwner, ownerColumns, tryReadOwners } from '../lease-owners.js';
+import type { ClientFlags } from '../terminal/options.js';
+import { alignColumns, printMessage, writeJson, writeLine } from '../terminal/output.js';
+
+/** The command has already failed, and its caller is waiting for the error. */
+const ownerLookupTimeoutMs = 1_000;
+
+async function readContenders(client: KvorumClient, name: string, timeoutMs: number): Promise<MarkedContender[]> {
+  const { contenders } = await readWaitQueue(client, `${name}/`, { timeoutMs });
+  return markHolders(contenders);
+}
+
+export async function showLock(client: KvorumClient, name: string, { json, timeout }: ClientFlags): Promise<void> {
+  const contenders = await readContenders(client, name, timeout);
+  const owners = await tryReadOwners(
+    client,
+    contenders.map(({ lease }) => lease),
+    timeout,
+    printMessage,
+  );
+  if (json) {
+    for (const contender of contenders) await writeJson({ ...contender, owner: owners.get(contender.lease) });
+    return;
+  }
+  if (contenders.length === 0) return printMessage('the lock is not held');
+  const rows = contenders.map(({ isHolder, mode, token, lease }) => [
+    isHolder ? 'holds' : 'waits',
+    ...ownerColumns(owners.get(lease)),
+    mode,
+    String(token),
+    String(lease),
+  ]);
+  await writeLine(alignColumns([['state', 'user', 'address', 'mode', 'token', 'lease'], ...rows], [4, 5]).join('\n'));
+}
+
+/** Describes the lock's oldest holder, or returns `undefined` if the caller cannot find out who it is. */
+export async function describeHolder(client: KvorumClient, name: string): Promise<string | undefined> {
+  const [holder] = await readContenders(client, name, ownerLookupTimeoutMs).catch(() => []);
+  if (holder === undefined) return undefined;
+  const owner = (await tryReadOwners(client, [holder.lease], ownerLookupTimeoutMs)).get(holder.lease);
+  return owner && `it is held by ${describeOwner(owner)}, with lease ${holder.lease}`;
+}

@@ -1,0 +1,179 @@
+// Twenty services share a cluster, and one of them causes each incident. One command must show it first.
+
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { z } from 'zod';
+import { connect, type KvorumClient } from '../../src/client/index.js';
+import { task } from '../../src/kit/index.js';
+import { aWhile, until, waitTimeoutMs } from '../waiting.js';
+import {
+  cleanUpAll,
+  currentLeader,
+  onCleanup,
+  runCommand,
+  startCluster,
+  steadyLeader,
+  type TestCluster,
+} from './processes.js';
+
+const users = Array.from({ length: 20 }, (_, at) => `s${at}`);
+const tokens = new Map<string, string>();
+const clients = new Map<string, KvorumClient>();
+let setup: TestCluster;
+let follower: string;
+let stopBackground: () => Promise<void>;
+
+const clientOf = (user: string) => clients.get(user) as KvorumClient;
+const base64 = (text: string) => Buffer.from(text).toString('base64');
+
+async function post(user: string, path: string, body?: unknown, method = 'POST') {
+  const headers = { authorization: `Bearer ${tokens.get(user)}`, 'content-type': 'application/json' };
+  const response = await fetch(`http://${follower}${path}`, { method, headers, body: JSON.stringify(body) });
+  return { status: response.status, text: await response.text() };
+}
+
+function kvorum(line: string, user = 'admin') {
+  return runCommand(line.split(' '), { environment: { ...setup.environment, KVORUM_TOKEN: tokens.get(user) ?? '' } });
+}
+
+function repeat(step: () => Promise<unknown>): () => Promise<void> {
+  let isRunning = true;
+  const running = (async () => {
+    while (isRunning) await step();
+  })();
+  return () => ((isRunning = false), running);
+}
+
+/** A stall of the machine can empty a measurement, so it is repeated until the first rows match. */
+async function expectTop(pattern: RegExp, flags = ''): Promise<string> {
+  let stdout = '';
+  const matches = async () => pattern.test((stdout = (await kvorum(`top --interval 500ms${flags}`)).stdout));
+  await until(matches, `top to match ${pattern}`).catch(() => expect(stdout).toMatch(pattern));
+  return stdout;
+}
+
+beforeAll(async () => {
+  const limits = { streamsMax: 300 };
+  setup = await startCluster({
+    ...steadyLeader,
+    limits,
+    store: { quotaBytes: 16 * 1_048_576 },
+    metrics: { users: true },
+  });
+  const { client, cluster } = setup;
+  const leader = await currentLeader(client);
+  follower = (await client.status()).nodes.find(({ id }) => id !== leader)?.address ?? '';
+  await client.access.putRole({ name: 'service', grants: [{ prefix: 's', read: true, write: true }] });
+  for (const name of ['admin', ...users]) {
+    await client.access.putUser({ name, roles: [name === 'admin' ? 'root' : 'service'] });
+    const { token } = await client.access.createToken(name);
+    const kv = await connect({ endpoints: cluster.endpoints, token, timeoutMs: waitTimeoutMs });
+    onCleanup(() => kv.close());
+    tokens.set(name, token);
+    clients.set(name, kv);
+  }
+  for (const user of users) await clientOf(user).put(`${user}/state`, 'x');
+  stopBackground = repeat(() =>
+    Promise.all([aWhile(250), ...users.map((user) => clientOf(user).get(`${user}/state`))]),
+  );
+});
+
+afterAll(async () => {
+  await stopBackground();
+  await cleanUpAll();
+});
+
+test('without access control, the rows are addresses, and a relayed write counts once', async () => {
+  let written = 0;
+  const stop = repeat(() => post('s0', '/v1/kv/s0/relayed', 1, 'PUT').then(() => written++));
+  await expectTop(/^address .*\n127\.0\.0\.1 [^]*^key .*\ns0\/relayed .* 127\.0\.0\.1$/m);
+  await stop();
+  const total = async () => {
+    const pages = setup.cluster.endpoints.map(async (address) => (await fetch(`http://${address}/metrics`)).text());
+    const counts = [...(await Promise.all(pages)).join('').matchAll(/^kvorum_user_writes_total\{user="s0"\} (\d+)/gm)];
+    return counts.reduce((sum, [, count]) => sum + Number(count), 0);
+  };
+  // The user has also written its state.
+  await until(async () => (await total()) === written + 1, 'the metrics to count each write once');
+  await clientOf('admin').access.enable();
+});
+
+test('top, its route and the owners of leases need root', async () => {
+  for (const line of ['top --interval 100ms', 'top --interval 100ms --json']) {
+    const { code, stdout, stderr } = await kvorum(line, 's1');
+    expect(code).not.toBe(0);
+    expect(stdout + stderr).toContain('root');
+  }
+  expect((await post('s1', '/v1/usage?windowMs=100', undefined, 'GET')).status).toBe(403);
+  const { text } = await post('admin', '/v1/usage?windowMs=100', undefined, 'GET');
+  expect(JSON.parse(text)).toMatchObject({ groupedBy: 'user', nodes: Array(3).fill({ state: 'counted' }) });
+});
+
+test('a heavy reader on the native API', async () => {
+  let at = 0;
+  const stop = repeat(() => Promise.all([1, 2, 3, 4].map(() => clientOf('s3').get(`s3/${at++}`))));
+  await expectTop(/^user .*\ns3 .*\n {2}127\.0\.0\.1 /m, ' --addresses');
+  await stop();
+});
+
+test('a hot key on the HTTP API, whose control characters stay text', async () => {
+  const stop = repeat(() => post('s5', '/v1/kv/s5/hot%1B%5B2J%0A', undefined, 'GET'));
+  const stdout = await expectTop(/^key .*\ns5\/hot\S+ .* s5$/m);
+  await stop();
+  expect(stdout).not.toContain('\u001b');
+});
+
+test('a conflict loop on the etcd API', async () => {
+  const key = base64('s7/state');
+  const transaction = {
+    compare: [{ key, target: 'MOD', mod_revision: 1_000_000 }],
+    success: [{ request_put: { key } }],
+  };
+  const stop = repeat(() => post('s7', '/v3/kv/txn', transaction));
+  await expectTop(/^user .*\ns7 [^]*^key .*\ns7\/state +\S+ +\S+ +[1-9]\S* +s7$/m);
+  await stop();
+});
+
+test('a watch leak, of which status and doctor warn', async () => {
+  const kv = await connect({ endpoints: [follower], endpointsOnly: true, token: tokens.get('s9') });
+  await Promise.all(Array.from({ length: 250 }, (_, at) => kv.watch({ prefix: `s9/${at}/` }).started));
+  await expectTop(/^user .*\ns9 .* 250 +0$/m);
+  for (const command of ['status', 'doctor --no-probe']) {
+    const warns = async () => /watches use 250 of the 300 .* kvorum top/.test((await kvorum(command, 's1')).stdout);
+    await until(warns, `the warning of ${command}`);
+  }
+  await kv.close();
+});
+
+test('a stuck lock on the HTTP API, with a native waiter', async () => {
+  const { id: lease } = JSON.parse((await post('s11', '/v1/leases', { ttlMs: 3_600_000 })).text) as { id: number };
+  const { token } = JSON.parse((await post('s11', '/v1/locks', { name: 'stuck', lease })).text) as { token: number };
+  const waiting = clientOf('s12').lock('stuck');
+  await until(async () => (await clientOf('s12').count({ prefix: 'stuck/' })) === 2, 'the waiter');
+  expect((await kvorum('lock --show stuck')).stdout).toMatch(/^state .*\nholds +s11 +127\.0\.0\.1 .*\nwaits +s12 +127/);
+  expect((await kvorum('lock --show stuck', 's1')).stdout).toMatch(/\nholds +- +- /);
+  expect((await kvorum('lease list --owners')).stdout).toMatch(new RegExp(`^${lease}\t.*\t1\ts11\t127.0.0.1$`, 'm'));
+  await expect(clientOf('s13').lock('stuck', { waitMs: 0 })).rejects.toMatchObject({ details: { token } });
+  await clientOf('s11').revokeLease(lease);
+  await (await waiting).release();
+});
+
+test('a worker shows its owner, and history shows times', async () => {
+  const worker = task(clientOf('s14'), 's14/jobs/', { input: z.string() }).work(() => undefined);
+  const workers = await until(async () => (await kvorum('task workers s14/jobs/')).stdout || false, 'the worker');
+  expect(workers).toMatch(/^\S+\t\d+\ts14\t127\.0\.0\.1\n$/);
+  await worker.close();
+  expect((await kvorum('history --times s1/state', 's1')).stdout).toMatch(/^\d+\t\d{4}-\S+Z\tx\n$/);
+});
+
+test('a store that few large values have filled, which du counts as the quota does', async () => {
+  await Promise.all(Array.from({ length: 300 }, (_, at) => clientOf('s16').put(`s16/${at}`, 'small')));
+  const value = Buffer.alloc(1_000_000);
+  const fill = async () => {
+    for (let at = 0; ; at++) await clientOf('s17').put(`s17/blobs/${at}`, value);
+  };
+  await expect(fill()).rejects.toMatchObject({ code: 'NO_SPACE' });
+  expect((await kvorum('du')).stdout).toMatch(/^ *size .*\n.* s17\/\n/);
+  const { nodes, leader } = await clientOf('admin').status();
+  const { bytes } = JSON.parse((await kvorum('du --json')).stdout) as { bytes: number };
+  expect(bytes).toBe(nodes.find(({ id }) => id === leader)?.quota?.dataBytes);
+});
