@@ -40,7 +40,7 @@ export interface ExploreReplay {
 export interface ExploreOptions {
   /**
    * The most runs that the search may take, 1 .. 100,000. By default, it takes as many as the single faults and the faults
-   * during recovery need, and at least 100 more for pairs.
+   * during recovery need, and 50 or more for pairs.
    */
   readonly runs?: number | undefined;
   /** An integer 0 .. 2^32-1 that determines delays, random ids and the choice of pairs. Default 1. */
@@ -57,7 +57,7 @@ export interface ExploreOptions {
 
 /** What a search that has passed did and did not try. */
 export interface ExploreResult {
-  /** The number of runs, including those without faults. */
+  /** The number of different runs, including the one without faults. */
   readonly runs: number;
   /** The number of runs in which more than one fault fired. */
   readonly combinations: number;

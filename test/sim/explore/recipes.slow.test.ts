@@ -9,10 +9,10 @@ import { z } from 'zod';
 import { KvorumError, type Kvorum, type Lock } from '../../../src/client/index.js';
 import type { ExploreWorld } from '../../../src/sim/index.js';
 import { fastify, keysAndLocks, serverless } from '../../e2e/recipe-sources.js';
-import { iterations } from '../../iterations.js';
+import { isFullRun } from '../../iterations.js';
 import { search } from './searches.js';
 
-const options = { runs: iterations(500, 15) };
+const options = isFullRun ? {} : { runs: 15 };
 
 /** Turns a recipe into a start function. It leaves out the lines that need a real process, and the demonstrations. */
 function toService<Service>(source: string, exported: string): (kv: Kvorum) => Promise<Service> {

@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal } from '../../../src/kit/index.js';
 import type { ExploreWorld } from '../../../src/sim/index.js';
-import { iterations } from '../../iterations.js';
+import { isFullRun } from '../../iterations.js';
 import { search } from './searches.js';
 
 type Partner = (method: string, input: { readonly id: string }) => Promise<unknown>;
@@ -56,7 +56,7 @@ test('the checkout either completes, or undoes all of its steps', async () => {
       expect(statuses.map(({ state }) => state)).toEqual(['completed', 'rejected']);
       for (const rows of participants) expect([...rows.values()].sort()).toEqual(['confirm', 'release']);
     },
-    { runs: iterations(1_000, 10) },
+    isFullRun ? {} : { runs: 10 },
   );
 
   expect(tried.map(({ request }) => request).join()).toContain('saga * begins step "address"');

@@ -46,6 +46,8 @@ export class ExploreEngine extends ClientEngine {
   readonly sendHooks = new Map<EngineRequest, () => void>();
   /** While the host is frozen, what it will do first when it wakes. */
   heldActions: (() => void)[] | undefined;
+  /** Whether the latest batch of any watch was a resync, other than an empty first one. */
+  hasResynced = false;
   private readonly stage: Stage;
   readonly host: Host;
   private readonly onSubmission: (submission: Submission) => void;
@@ -97,7 +99,7 @@ export class ExploreEngine extends ClientEngine {
     const stream = super.openStream(request, {
       data: (payload) =>
         this.whenAwake(() => {
-          if (this.stage.mode.isForStory) this.recordChanges(payload);
+          this.observeBatches(payload);
           reader.data(payload);
         }),
       onEnd: (error) => {
@@ -134,12 +136,16 @@ export class ExploreEngine extends ClientEngine {
     return (value) => void caller.setTimer(0, () => callback(value));
   }
 
-  private recordChanges(payload: Uint8Array): void {
+  private observeBatches(payload: Uint8Array): void {
     for (const frame of decodeWatchFrames(payload)) {
+      if (frame.kind === 'entries') this.hasResynced ||= frame.records.length > 0;
       if (frame.kind === 'resync' && frame.reason === 'compacted') {
+        this.hasResynced = true;
         this.stage.log.add(this.host.name, { type: 'watch', steps: [], isResync: true });
       }
       if (frame.kind !== 'changes') continue;
+      this.hasResynced = false;
+      if (!this.stage.mode.isForStory) continue;
       const steps = frame.changes.map(({ key, value, version }) =>
         version === 0 ? { verb: 'delete', key } : { verb: 'put', key, value },
       );

@@ -13,6 +13,7 @@ export class Durations {
   excessiveTtlMs: number | undefined;
   private longestLimitMs = defaultCallTimeoutMs;
   private longestTimerMs = 0;
+  private longestKeyTtlMs = 0;
 
   /** A timer may be a timeout, or the interval of a loop that notices an expiry only in its next round. */
   get outageMs(): number {
@@ -20,7 +21,13 @@ export class Durations {
     return Math.min(seconds * 1_000, outageMsMax);
   }
 
-  addTtl(ttlMs: number): void {
+  /** How long the services may stay quiet before a timer or an expiry makes them act. */
+  get idleMs(): number {
+    return this.longestKeyTtlMs + this.longestTimerMs;
+  }
+
+  addTtl(ttlMs: number, isOfKey: boolean): void {
+    if (isOfKey && ttlMs <= outlastedMsMax) this.longestKeyTtlMs = Math.max(this.longestKeyTtlMs, ttlMs);
     if (ttlMs <= outlastedMsMax * ttlRounding) this.longestLimitMs = Math.max(this.longestLimitMs, ttlMs);
     else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, ttlMs);
   }

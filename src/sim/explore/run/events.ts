@@ -19,6 +19,8 @@ export interface RecordedRequest extends RequestSteps {
   /** Whether the sender, and whether another instance, was watching a key that it writes. */
   readonly isWatchedBySender: boolean;
   readonly isWatchedByOthers: boolean;
+  /** Whether the sender's latest batch of a watch was a resync that replaced something. */
+  readonly followsResync: boolean;
   /** The fault that has hit it. */
   fault?: ExploreFault;
   result?: EngineResult | KvorumError;

@@ -88,6 +88,7 @@ export class Interceptor {
       address,
       nth,
       callSite: role === 'renewal' ? undefined : findCallSite(stage.mode.isForStory),
+      followsResync: sender?.engine.hasResynced === true,
       firedFaultCount: stage.firedFaults.length,
       isWatchedBySender: watchers.some((watcher) => watcher === sender),
       isWatchedByOthers: watchers.some((watcher) => watcher !== sender),
@@ -106,7 +107,9 @@ export class Interceptor {
   private observeDurations(request: EngineRequest, timeoutMs: number): void {
     const { durations } = this.stage;
     durations.addTimeout(timeoutMs);
-    if (request.kind === 'write' && request.operation.kind === 'grantLease') durations.addTtl(request.operation.ttlMs);
+    if (request.kind !== 'write' || request.operation.kind !== 'grantLease') return;
+    const { ttlMs, holdsTtlKeys } = request.operation;
+    durations.addTtl(ttlMs, holdsTtlKeys === true);
   }
 
   private observeActivity({ steps: [first] }: RequestSteps): void {

@@ -20,6 +20,7 @@ import { Stage, type RunEnd, type RunMode } from './stage.js';
 
 export interface RunOutcome {
   readonly plan: RunPlan;
+  readonly mode: RunMode;
   readonly end: RunEnd;
   readonly log: RunLog;
   readonly durations: Durations;
@@ -80,8 +81,8 @@ class Run {
     } finally {
       for (const host of stage.hosts) host.process.kill();
     }
-    const { plan, end, log, durations, firedFaults, settledRequestCount, uncaughtError } = stage;
-    return { plan, end, log, durations, firedFaults, settledRequestCount, uncaughtError };
+    const { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError } = stage;
+    return { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError };
   }
 
   private advance(): void {

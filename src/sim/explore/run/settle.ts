@@ -24,7 +24,7 @@ function findEndMs(stage: Stage, startMs: number): number {
   const { plan, firedFaults, durations } = stage;
   // Until the faults have fired, every run must wait as long as the one in which their requests were seen.
   const hasFiredAll = stage.hasFault && firedFaults.length === plan.faults.length;
-  const timersEndMs = hasFiredAll && plan.nodes > 1 ? startMs : startMs + durations.outageMs;
+  const timersEndMs = startMs + (hasFiredAll ? durations.idleMs : durations.outageMs);
   const calmMs = Math.max(timersEndMs, stage.calmAtMs);
   const activeMs = Math.min(Math.max(calmMs, stage.activeAtMs), calmMs + activityMsMax);
   return activeMs + quietMs + (stage.mode.isPatient ? outageMsMax : 0);

@@ -1,5 +1,5 @@
-// Orders the runs of a search: single faults, then faults during recovery, then a sample of pairs. It keeps plans only,
-// and a bounded number of them.
+// Orders the runs of a search: single faults, then faults during recovery, then directed pairs, then a sample of others.
+// It keeps plans only, and a bounded number of them.
 
 import { Prng } from '../../../base/prng.js';
 import {
@@ -13,6 +13,7 @@ import {
 } from '../plan.js';
 import type { RunOutcome } from '../run/run.js';
 import type { FaultKind } from '../types.js';
+import { DirectedPairs } from './directed-pairs.js';
 import { listForms } from './fault-forms.js';
 import { chooseOccurrences, groupByKind, KindCatalog, type RequestKind, type Target } from './targets.js';
 
@@ -41,24 +42,30 @@ export class Agenda {
     laterOccurrences: [] as Trial[],
     longOutages: [] as Trial[],
     recovery: [] as Trial[],
+    directedPairs: [] as Trial[],
   };
   /** The best rank comes last. */
   private samples: RankedTrial[] = [];
   private isSampleSorted = true;
   private readonly plannedKinds = new Set<RequestKind>();
+  private readonly directedPairs: DirectedPairs;
   private readonly random: Prng;
   private readonly excludedKinds: readonly FaultKind[];
   private readonly hasWeakReads: boolean;
+  private readonly usualOutageMs: number;
 
   constructor(baseline: RunOutcome, excludedKinds: readonly FaultKind[]) {
     const plan = { ...baseline.plan, outageMs: baseline.durations.outageMs };
+    this.usualOutageMs = plan.outageMs;
     this.random = new Prng(plan.seed);
     this.excludedKinds = excludedKinds;
     this.hasWeakReads = baseline.log.requests.some(
       ({ request }) =>
         'consistency' in request && request.consistency.kind !== 'linearizable' && request.revision === 0,
     );
-    for (const [kind, occurrences] of groupByKind(this.catalog.listTargets(baseline))) {
+    const targets = this.catalog.listTargets(baseline);
+    this.directedPairs = new DirectedPairs(targets);
+    for (const [kind, occurrences] of groupByKind(targets)) {
       this.plannedKinds.add(kind);
       this.planSingleFaults(plan, occurrences);
     }
@@ -89,15 +96,18 @@ export class Agenda {
   learnFrom(trial: Trial, outcome: RunOutcome): void {
     const { plan, firedFaults } = outcome;
     if (firedFaults.length < plan.faults.length || plan.faults.length === faultsPerRunMax) return;
-    const later = this.catalog
-      .listTargets(outcome)
-      .filter(({ recorded }) => recorded.firedFaultCount === firedFaults.length);
+    const targets = this.catalog.listTargets(outcome);
+    const later = targets.filter(({ recorded }) => recorded.firedFaultCount === firedFaults.length);
     for (const [kind, [first]] of groupByKind(later)) {
       if (this.plannedKinds.has(kind) || first === undefined) continue;
       this.plannedKinds.add(kind);
       this.stages.recovery.push(...this.listTrials(plan, first, true));
     }
-    if (plan.faults.length === 1 && plan.outageMs < outageMsMax) this.samplePairs(trial, plan, later);
+    if (plan.faults.length > 1 || trial.plan.outageMs > this.usualOutageMs) return;
+    for (const { target, form } of this.directedPairs.list(trial.kind, outcome, targets)) {
+      if (!this.excludedKinds.includes(form.kind)) this.stages.directedPairs.push(toTrial(plan, target, form));
+    }
+    this.samplePairs(trial, plan, later);
   }
 
   private planSingleFaults(plan: RunPlan, occurrences: readonly Target[]): void {

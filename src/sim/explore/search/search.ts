@@ -9,10 +9,10 @@ import { Agenda, type Trial } from './agenda.js';
 import { runBaseline } from './baseline.js';
 import { Coverage } from './coverage.js';
 import type { Runner } from './runner.js';
-import { shrink, type ShrinkLimits } from './shrink.js';
+import { firedPlanOf, shrink, type ShrinkLimits } from './shrink.js';
 
 /** How many pairs and further occurrences a default search samples after its required trials. */
-const defaultSampleCount = 100;
+const defaultSampleCount = 50;
 
 export async function search(
   runner: Runner,
@@ -22,7 +22,7 @@ export async function search(
   const agenda = new Agenda(baseline, excludedKinds);
   if (agenda.requiredCount === 0) {
     throw invalidArgumentError(
-      'the scenario has no request that a fault could hit; start your code with world.service, let it use the client ' +
+      'the scenario has no request that a fault could hit; exclude fewer kinds, or start your code with world.service, let it use the client ' +
         'that it is given, and await its calls or world.settle()',
     );
   }
@@ -59,8 +59,8 @@ async function explainFailure(
   limits: ShrinkLimits,
 ): Promise<Error> {
   runner.activity = `shrinking the failure of run ${runNumber}`;
-  const plan = await shrink(runner, failed, limits);
-  const outcome = await runner.run(plan, true);
+  const smallest = await shrink(runner, failed, limits);
+  const outcome = await runner.runOnce(firedPlanOf(smallest), { ...smallest.mode, isForStory: true });
   if (failureSignature(outcome) !== failureSignature(failed)) {
     return nondeterminismError(
       `run ${runNumber} failed with "${describeEnd(failed.end)}", but its repetition did not`,

@@ -14,20 +14,25 @@ export interface ShrinkLimits {
 /** Without an earlier fault, a request may occur less often. This many earlier occurrences are tried. */
 const earlierOccurrencesMax = 2;
 
-export async function shrink(runner: Runner, failed: RunOutcome, limits: ShrinkLimits): Promise<RunPlan> {
+export async function shrink(runner: Runner, failed: RunOutcome, limits: ShrinkLimits): Promise<RunOutcome> {
   const signature = failureSignature(failed);
-  let plan: RunPlan = { ...failed.plan, faults: failed.firedFaults };
+  let smallest = failed;
   for (let hasShrunk = true; hasShrunk;) {
     hasShrunk = false;
-    for (const candidate of listSmallerPlans(plan, limits)) {
+    for (const candidate of listSmallerPlans(firedPlanOf(smallest), limits)) {
       const outcome = await runner.run(candidate);
       if (failureSignature(outcome) !== signature) continue;
-      plan = { ...candidate, faults: outcome.firedFaults };
+      smallest = outcome;
       hasShrunk = true;
       break;
     }
   }
-  return plan;
+  return smallest;
+}
+
+/** The run's plan without the faults that did not fire. */
+export function firedPlanOf({ plan, firedFaults }: RunOutcome): RunPlan {
+  return { ...plan, faults: firedFaults };
 }
 
 function* listSmallerPlans(plan: RunPlan, { usualOutageMs, excludedKinds }: ShrinkLimits): Generator<RunPlan> {

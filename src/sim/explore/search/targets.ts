@@ -10,6 +10,7 @@ import type { RunOutcome } from '../run/run.js';
 
 /** The requests that one line of the user's code sends for keys of one shape. */
 export interface RequestKind {
+  readonly id: number;
   readonly label: string;
   /** Whether it does not occur without a fault. */
   readonly isRecovery: boolean;
@@ -38,7 +39,7 @@ export class KindCatalog {
     const names = learnKeyNames(log.requests);
     return log.requests.slice(0, settledRequestCount).flatMap((recorded) => {
       const { role, steps, service, callSite } = recorded;
-      const hasOwnKey = steps.some((step) => step.key !== '' && names.name(step) === undefined);
+      const hasOwnKey = steps.some((step) => isOwnKey(step, names));
       if (role === 'read' && (service === undefined || !hasOwnKey || callSite?.isThroughKit !== false)) return [];
       if (service === undefined && !recorded.isWatchedByOthers) return [];
       const kind = this.findKind(recorded, names, firedFaults.length > 0);
@@ -62,7 +63,8 @@ export class KindCatalog {
     if (known !== undefined) return known;
     this.isFull ||= this.kindById.size >= kindsMax;
     if (this.isFull) return undefined;
-    const kind = { label: `${service}: ${describe((key) => maskIds(formatKey(key)))}`, isRecovery };
+    const label = `${service}: ${describe((key) => maskIds(formatKey(key)))}`;
+    const kind = { id: this.kindById.size, label, isRecovery };
     this.kindById.set(id, kind);
     this.shapeCountByLine.set(line, shapeCount + 1);
     return kind;
