@@ -3,8 +3,7 @@
 import tseslint from 'typescript-eslint';
 
 export default tseslint.config(
-  // The example's types come from the build, so its JavaScript twin is linted instead.
-  { ignores: ['dist/**', 'node_modules/**', 'coverage/**', 'examples/opentelemetry/instrumentation.ts'] },
+  { ignores: ['dist/**', 'node_modules/**', 'coverage/**'] },
   {
     files: ['**/*.{ts,tsx,js,mjs,cjs}'],
     extends: [tseslint.configs.recommended],
