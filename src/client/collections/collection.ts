@@ -175,12 +175,12 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     return {
       get: async (id, ...extra) => {
         const key = this.#idToKey(id);
-        return this.#decodeEagerly(await readInOrder(scope, () => scope.get(key, ...extra)));
+        return this.#decodeEagerly(await readInOrder(scope, this.prefix, () => scope.get(key, ...extra)));
       },
       range: async (selection: RangeStep['range'] = {}, ...extra: []) => {
         const { start, end, ...rest } = parseRangeStep(selection, 'the range');
         const keys = { ...rest, ...this.#idsToSpan({ start, end }) };
-        const entries = await readInOrder(scope, () =>
+        const entries = await readInOrder(scope, this.prefix, () =>
           readWithoutLocks((limit) => scope.range({ ...keys, limit }, ...extra), rest.limit),
         );
         return entries.map(this.#entryConverter(rest.keysOnly));
@@ -191,7 +191,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         scope.put(key, this.#format.encode('put', key, value), options, ...extra);
       },
       update: (id, fn, options) =>
-        writeInOrder(scope, async () => {
+        writeInOrder(scope, this.prefix, async () => {
           const key = this.#idToKey(id);
           return prepareUpdate<Value, Input>(scope, {
             key,

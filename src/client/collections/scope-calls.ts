@@ -5,28 +5,60 @@ import * as check from '../arguments.js';
 import { requireScopeControl } from '../transactions/control.js';
 import type { TransactionScope } from '../transactions/types.js';
 
-/** The end of the latest write of each transaction, while that write is pending. These promises never reject. */
-const lastWriteByScope = new WeakMap<TransactionScope, Promise<void>>();
+/** The calls of a transaction for which later ones wait. These promises never reject. */
+interface PendingCalls {
+  /** The end of the latest write of any collection. */
+  lastWrite: Promise<void> | undefined;
+  /** The same for each collection, by its prefix. */
+  readonly lastWriteByPrefix: Map<string, Promise<void>>;
+  /** The end of all queries of indexes so far. */
+  queries: Promise<void> | undefined;
+}
+
+const pendingCallsByScope = new WeakMap<TransactionScope, PendingCalls>();
 
 const ignore = (): void => undefined;
 
-/** Starts `read` once the transaction's earlier writes are buffered, so that it sees them. */
-export function readInOrder<T>(scope: TransactionScope, read: () => Promise<T>): Promise<T> {
-  return lastWriteByScope.get(scope)?.then(read) ?? read();
+function pendingCallsOf(scope: TransactionScope): PendingCalls {
+  const calls = pendingCallsByScope.get(scope) ?? {
+    lastWrite: undefined,
+    lastWriteByPrefix: new Map(),
+    queries: undefined,
+  };
+  pendingCallsByScope.set(scope, calls);
+  return calls;
+}
+
+/** Starts `read` once the earlier writes of the collection with this prefix are buffered, so that it sees them. */
+export function readInOrder<T>(scope: TransactionScope, prefix: string, read: () => Promise<T>): Promise<T> {
+  return pendingCallsByScope.get(scope)?.lastWriteByPrefix.get(prefix)?.then(read) ?? read();
+}
+
+/** A query of an index takes several reads, so later writes wait for it. It would otherwise see only a part of them. */
+export function queryInOrder<T>(scope: TransactionScope, query: () => Promise<T>): Promise<T> {
+  const calls = pendingCallsOf(scope);
+  const done = calls.lastWrite?.then(query) ?? query();
+  calls.queries = Promise.allSettled([calls.queries, done]).then(ignore);
+  return done;
 }
 
 /**
  * Runs a write in two phases. `prepare` starts at once, so the reads of concurrent writes share their round trip. The
  * function that it returns runs after all earlier writes, because two puts would otherwise miss each other's entries.
  */
-export function writeInOrder<T>(scope: TransactionScope, prepare: () => Promise<() => T | Promise<T>>): Promise<T> {
+export function writeInOrder<T>(
+  scope: TransactionScope,
+  prefix: string,
+  prepare: () => Promise<() => T | Promise<T>>,
+): Promise<T> {
   const write: WriteState = { isPending: true, isObserved: false };
   try {
     requireScopeControl(scope).verifyBeforeCommit(() => verify(write));
   } catch (error) {
     return Promise.reject(error as Error);
   }
-  const earlier = lastWriteByScope.get(scope);
+  const calls = pendingCallsOf(scope);
+  const earlier = calls.queries === undefined ? calls.lastWrite : Promise.all([calls.lastWrite, calls.queries]);
   const run = async (): Promise<T> => {
     try {
       const apply = await prepare().finally(() => earlier);
@@ -36,12 +68,14 @@ export function writeInOrder<T>(scope: TransactionScope, prepare: () => Promise<
       throw error;
     } finally {
       write.isPending = false;
-      if (lastWriteByScope.get(scope) === end) lastWriteByScope.delete(scope);
+      if (calls.lastWrite === end) calls.lastWrite = undefined;
+      if (calls.lastWriteByPrefix.get(prefix) === end) calls.lastWriteByPrefix.delete(prefix);
     }
   };
   const done = run();
   const end = done.then(ignore, ignore);
-  lastWriteByScope.set(scope, end);
+  calls.lastWrite = end;
+  calls.lastWriteByPrefix.set(prefix, end);
   const observed = ObservedPromise.of(done, write);
   // The transaction reports a refusal that nothing handles, so it must not also end the process.
   void Promise.prototype.then.call(observed, undefined, ignore);

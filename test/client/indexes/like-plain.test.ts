@@ -238,3 +238,31 @@ test.for([plainUsers, indexedUsers])('update in a transaction sees earlier write
     });
   }),
 );
+
+describe('a read in a transaction', () => {
+  test('of an index does not see a write that is called after it', () =>
+    withCluster(async (kv) => {
+      for (const id of ['1', '2', '3']) await indexedUsers(kv).put(id, { email: id, team: 'a' });
+      // The stale entries make the page take several reads.
+      for (const id of ['1', '2']) await plainUsers(kv).delete(id);
+      const [page] = await kv.transact((tx) => {
+        const users = indexedUsers(kv).in(tx);
+        return Promise.all([users.page('team', { limit: 1 }), users.put('3', { email: '3', team: 'b' })]);
+      });
+      expect(page.entries.map(({ value }) => value.team)).toEqual(['a']);
+    }));
+
+  test('does not wait for a write of another collection', () =>
+    withCluster(async (kv) => {
+      const admins = kv.collection('admins/', User);
+      await admins.put('1', { email: 'old' });
+      const [, admin] = await kv.transact((tx) =>
+        Promise.all([
+          indexedUsers(kv).in(tx).put('1', { email: 'a' }),
+          admins.in(tx).get('1'),
+          admins.in(tx).put('1', { email: 'new' }),
+        ]),
+      );
+      expect(admin?.value.email).toBe('old');
+    }));
+});

@@ -22,7 +22,7 @@ import { requireScopeControl } from '../../transactions/control.js';
 import { parseExpiry } from '../../transactions/ttl-steps.js';
 import type { PutExpiry, TransactionScope, TransactResult } from '../../transactions/types.js';
 import type { CollectionEntry } from '../entry.js';
-import { readInOrder, writeInOrder } from '../scope-calls.js';
+import { queryInOrder, writeInOrder } from '../scope-calls.js';
 import { prepareUpdate, type UpdateRecord } from '../scope-update.js';
 import type { Collection, CollectionRange, IndexedCollection, IndexedCollectionScope, WithPrevious } from '../types.js';
 import { dropIndex } from './drop.js';
@@ -217,16 +217,16 @@ export class IndexedCollectionClient<
     };
     const write = <T>(prepare: () => Promise<() => Promise<T>>): Promise<T> => {
       this.#checkForUndeclaredIndexes();
-      return writeInOrder(scope, prepare);
+      return writeInOrder(scope, this.prefix, prepare);
     };
     const withoutResult = (apply: PreparedWrite) => async (): Promise<void> => {
       await apply();
     };
     return {
       ...plain,
-      getBy: async (name, key) => readInOrder(scope, () => reader(name).get(key)),
+      getBy: async (name, key) => queryInOrder(scope, () => reader(name).get(key)),
       page: async (name, options) =>
-        readInOrder(scope, () =>
+        queryInOrder(scope, () =>
           reader(name).page(parseQuery(this.#index(name), options ?? {}, 'page in a transaction')),
         ),
       put: (id, value, options) =>
