@@ -389,6 +389,7 @@ export class TransactionAttempt implements TransactionScope {
       compare,
       buffer: this.buffer,
       extraSteps: extra.success,
+      readRevisionByKey: this.readRevisionByKey,
       valueBytesByKey: this.valueBytesByKey,
       hasGuard: calls.hasGuard,
     });

@@ -4,7 +4,7 @@
 // entry for a write that frees space.
 
 import type { ByteString } from '../../base/bytes.js';
-import { indexMarker, type Compare, type TransactionStep } from '../../kv/commands.js';
+import { indexMarker, type Compare, type Revision, type TransactionStep } from '../../kv/commands.js';
 import type { WriteBuffer } from './write-buffer.js';
 
 /** Up to this size, the leader admits writes with a lease to the reserve. */
@@ -17,6 +17,8 @@ export interface CommitDescription {
   readonly buffer: WriteBuffer;
   /** The steps that the kit adds to the buffered writes. */
   readonly extraSteps: readonly TransactionStep[];
+  /** 0 for a key that did not exist. */
+  readonly readRevisionByKey: ReadonlyMap<ByteString, Revision>;
   /** The size of the value of each existing key that was read. */
   readonly valueBytesByKey: ReadonlyMap<ByteString, number>;
   readonly hasGuard: boolean;
@@ -47,7 +49,15 @@ export class IndexUpkeep {
     const [stateKey] = this.#entryPrefixByStateKey.keys();
     if (stateKey === undefined || this.#mayUseReserve(commit)) return undefined;
     const compares = commit.hasGuard ? commit.compare : commit.compare.flatMap((one) => this.#withoutFence(one));
+    // Only the leader knows whether such a deletion frees space, and the marker would hide it.
+    if (this.#mayDeleteOwnKey(commit)) return [...compares];
     return [...compares, { ...indexMarker, of: stateKey }];
+  }
+
+  #mayDeleteOwnKey({ buffer, readRevisionByKey }: CommitDescription): boolean {
+    for (const [key, { kind }] of buffer.writes)
+      if (kind === 'delete' && !this.#isIndexKey(key) && readRevisionByKey.get(key) !== 0) return true;
+    return false;
   }
 
   #mayUseReserve({ buffer, extraSteps, valueBytesByKey }: CommitDescription): boolean {
@@ -56,8 +66,7 @@ export class IndexUpkeep {
     let areAllLeased = buffer.stampedPuts.length === 0;
     for (const { prefix, value } of buffer.stampedPuts) growthBytes += prefix.length + value.length + keyOverheadBytes;
     for (const [key, write] of buffer.writes) {
-      if (this.#isIndexKey(key)) continue;
-      if (write.kind === 'delete') return true;
+      if (this.#isIndexKey(key) || write.kind === 'delete') continue;
       const valueBytes = write.kind === 'put' ? write.value.length : 0;
       const storedBytes = valueBytesByKey.get(key);
       growthBytes += storedBytes === undefined ? key.length + valueBytes + keyOverheadBytes : valueBytes - storedBytes;

@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { KvorumError } from '../../../src/client/index.js';
-import { task } from '../../../src/kit/index.js';
+import { log, task } from '../../../src/kit/index.js';
 import { testCluster } from '../../../src/sim/index.js';
 import { setQuota } from '../../server/set-quota.js';
-import { indexedUsers, plainUsers } from './fixture.js';
+import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
 test.for([plainUsers, indexedUsers])(
   'a full store admits only the writes that may use its reserve: %#',
@@ -35,6 +35,12 @@ test.for([plainUsers, indexedUsers])(
       () => users.put('1', { email: '1', team: 'a', note: 'the same entries' }),
       () => users.update('1', () => ({ email: '1', team: 'b', note: 'another entry' })),
       () => kv.transact((tx) => insert(tx, 'new')),
+      () => kv.transact((tx) => Promise.all([tx.delete('absent'), insert(tx, 'new')])),
+      () =>
+        kv.transact(async (tx) => {
+          if ((await tx.get('absent')) === undefined) tx.delete('absent');
+          await users.in(tx).put('1', { email: '1', team: 'b', note: 'another entry' });
+        }),
       () =>
         kv.transact(async (tx) =>
           Promise.all([users.in(tx).put('1', { email: '1', team: 'b' }), tx.put('receipt', '')]),
@@ -68,3 +74,29 @@ test('a guarded indexed write may use the reserve', async () => {
   await indexedUsers(kv).put('2', { email: 'b' }, { guard: await kv.lock('import') });
   expect(await plainUsers(kv).count()).toBe(2);
 });
+
+test.for([plainUsers, indexedUsers])(
+  "a follower's growing write may use the reserve only if its log has a retention: %#",
+  async (open) => {
+    await using cluster = await testCluster({ nodes: 1 });
+    const kv = cluster.client();
+    const users = open(kv);
+    await users.put('old', { email: 'old', note: 'x'.repeat(100) });
+    const [kept, trimmed] = ['kept/', 'trimmed/'].map((prefix) => log(kv, prefix, { Changed: User }));
+    await trimmed.setRetention(3_600_000);
+    await kept.publish({ type: 'Changed', data: { email: 'old', team: 'a' } });
+    await kept.publish({ type: 'Changed', data: { email: 'refused', note: 'x'.repeat(2_000) } });
+    for (const email of ['first', 'second']) await trimmed.publish({ type: 'Changed', data: { email, team: 'a' } });
+    setQuota(cluster, 1);
+    await cluster.advance(1_000);
+    const errors: Error[] = [];
+    for (const events of [kept, trimmed])
+      events
+        .follow('users', { Changed: ({ data }, { tx }) => users.in(tx).put(data.email, data) })
+        .on('error', (error) => errors.push(error));
+    await cluster.advance(10_000);
+    expect(idsOf(await users.range().all())).toEqual(['first', 'old', 'second']);
+    expect((await users.get('old'))?.value.team).toBe('a');
+    expect(errors[0]?.message).toContain('quota');
+  },
+);
