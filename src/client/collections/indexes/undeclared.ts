@@ -37,7 +37,7 @@ export function createUndeclaredIndexCheck(client: Kvorum, declaration: Declarat
     const nowMs = client.clock.nowMs();
     if (nowMs < state.nextCheckMs) return;
     state.nextCheckMs = nowMs + checkIntervalMs;
-    // The timer takes the check out of the caller's transaction and trace.
+    // The timer lets the write send its own request first.
     client.clock.setTimer(0, () => {
       warnOfUndeclared(client, declaration, state).catch((error: unknown) => {
         // Each further denial would add a line to the node's log. Other errors pass, so a later write tries again.
