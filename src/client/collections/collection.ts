@@ -35,7 +35,7 @@ import { IndexedCollectionClient, type IndexedSource } from './indexes/indexed-c
 import type { IndexDefinitions } from './indexes/types.js';
 import type { WriteQueues } from './indexes/write-queues.js';
 import { readInOrder, writeInOrder } from './scope-calls.js';
-import { prepareUpdate } from './scope-update.js';
+import { prepareUpdate, rejectPendingUpdate } from './scope-update.js';
 import type { ValueFormat } from './value-format.js';
 import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
@@ -188,6 +188,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       put: (id, value, options, ...extra) => {
         const key = this.#idToKey(id);
         rejectLockKey(key, options?.lease);
+        rejectPendingUpdate(scope, 'put', key);
         scope.put(key, this.#format.encode('put', key, value), options, ...extra);
       },
       update: (id, fn, options) =>
@@ -202,7 +203,11 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
             put: (bytes, expiry) => scope.put(key, bytes, expiry),
           });
         }),
-      delete: (id, ...rest) => scope.delete(this.#idToKey(id), ...rest),
+      delete: (id, ...rest) => {
+        const key = this.#idToKey(id);
+        rejectPendingUpdate(scope, 'delete', key);
+        scope.delete(key, ...rest);
+      },
     };
   }
 

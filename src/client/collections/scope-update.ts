@@ -1,6 +1,7 @@
 // The part of `update` inside a transaction that plain and indexed collections share.
 
 import * as check from '../arguments.js';
+import { withKeyContext } from '../call-errors.js';
 import { Entry } from '../entry.js';
 import type { UpdateOptions } from '../options.js';
 import { requireScopeControl } from '../transactions/control.js';
@@ -18,6 +19,24 @@ export interface ScopeUpdate<Value, Input> {
   put(bytes: Uint8Array, expiry: PutExpiry): void | Promise<unknown>;
 }
 
+/** For each transaction, the number of updates of each key whose function has not run yet. */
+const pendingUpdatesByScope = new WeakMap<TransactionScope, Map<string, number>>();
+
+function countPendingUpdate(scope: TransactionScope, key: string, change: 1 | -1): void {
+  const counts = pendingUpdatesByScope.get(scope) ?? new Map<string, number>();
+  const count = (counts.get(key) ?? 0) + change;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
+  pendingUpdatesByScope.set(scope, counts);
+}
+
+/** A synchronous write cannot wait for an earlier update of its key, which would then overwrite it. */
+export function rejectPendingUpdate(scope: TransactionScope, operation: string, key: string): void {
+  if (pendingUpdatesByScope.get(scope)?.has(key) !== true) return;
+  const error = check.invalidArgumentError('an update of this record is pending in the transaction; await it first');
+  throw withKeyContext(operation, check.checkKey(key), error);
+}
+
 /** Reads the record. The returned function changes it, and returns it as the transaction then sees it. */
 export async function prepareUpdate<Value, Input>(
   scope: TransactionScope,
@@ -26,8 +45,14 @@ export async function prepareUpdate<Value, Input>(
   const { key, fn } = update;
   check.checkUpdateFunction(fn);
   const { ttlMs } = check.copyOptions(update.options ?? {}, 'update in a transaction', ['ttlMs']);
-  const currentEntries = await requireScopeControl(scope).readTogether([key], []);
+  const control = requireScopeControl(scope);
+  countPendingUpdate(scope, key, 1);
+  const currentEntries = await control.readTogether([key], []).catch((error: unknown) => {
+    countPendingUpdate(scope, key, -1);
+    throw error;
+  });
   return async () => {
+    countPendingUpdate(scope, key, -1);
     const before = currentEntries().get(key)?.[0];
     const entry = before && update.entryOf(before);
     const input = fn(entry);

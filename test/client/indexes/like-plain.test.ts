@@ -266,3 +266,22 @@ describe('a read in a transaction', () => {
       expect(admin?.value.email).toBe('old');
     }));
 });
+
+test.for(['put', 'delete'] as const)('a plain %s in a transaction never overtakes an update of its record', (kind) =>
+  withCluster(async (kv) => {
+    await plainUsers(kv).put('1', { email: 'a' });
+    const run = (id: string, isAwaited: boolean) =>
+      kv.transact(async (tx) => {
+        const users = plainUsers(kv).in(tx);
+        const updated = users.update('1', () => ({ email: 'updated' }));
+        if (isAwaited) await updated;
+        if (kind === 'put') users.put(id, { email: 'last' });
+        else users.delete(id);
+        await updated;
+      });
+    await expect(run('1', false)).rejects.toThrow(`${kind} users/1: an update of this record is pending`);
+    await run('2', false);
+    await run('1', true);
+    expect((await plainUsers(kv).get('1'))?.value.email).toBe(kind === 'put' ? 'last' : undefined);
+  }),
+);
