@@ -88,3 +88,22 @@ test('untrim restores a half-deleted long stream whole, and resumes after an int
     expect(await keysBelow(kv, keys.prefix)).toEqual(before);
     await events.append('a', [added(2)], { expected: 1_200 });
   }));
+
+test.for([2, 40])('untrim restores a stream of %i events that was deleted twice as it was last', (length) =>
+  withNode(async (kv, cluster) => {
+    const events = open(kv);
+    await events.append('a', Array(length).fill(added(1)), fresh);
+    await events.finish('a', { expected: length });
+    await cluster.skip(dayMs);
+    const options = { from: await revisionOf(kv), onReused: () => undefined };
+    await events.setRetention(12 * minuteMs);
+    await trimAll(kv, keys);
+    await untrim(kv, keys, options);
+    await events.erase('a');
+    await trimAll(kv, keys);
+
+    await events.setRetention(Infinity);
+    expect(await untrim(kv, keys, options)).toEqual({ events: 0, streams: 1, reused: 0 });
+    expect(await collect(events.read('a'))).toMatchObject(Array(length).fill({ erased: true }));
+  }),
+);

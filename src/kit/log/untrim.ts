@@ -43,7 +43,7 @@ export async function untrim(kv: Kvorum, keys: LogKeys, { from, onReused }: Untr
   try {
     await forEachDeletion(kv, keys.streamsPrefix, from, to, async (last, revision) => {
       const stream = await findWholeStream(kv, keys, last, revision);
-      if (stream === undefined) return;
+      if (stream === undefined || (await wasDeletedAgain(kv, last, revision, to))) return;
       const outcome = await restoreStream(kv, keys, stream, revision);
       if (outcome === 'restored') result.streams++;
       if (outcome !== 'reused') return;
@@ -99,6 +99,19 @@ async function findWholeStream(kv: Kvorum, keys: LogKeys, key: string, revision:
   if (key !== keys.streamEventKey(stream, version)) return undefined;
   const others = [keys.streamSealKey(stream), keys.streamEventKey(stream, version + 1)];
   return (await kv.getMany(others, { revision })).every((entry) => entry === undefined) ? stream : undefined;
+}
+
+/**
+ * Whether the event that `key` held at `revision` was restored and then deleted again, up to `to`. Only its stream's
+ * last deletion is taken back, because the stream may have been erased or appended to in between.
+ */
+async function wasDeletedAgain(kv: Kvorum, key: string, revision: number, to: number): Promise<boolean> {
+  const changes = await kv.history(key, { revision: to });
+  const deletedAt = changes.find(({ entry }) => entry === undefined)?.revision ?? 0;
+  const old = changes.find((change) => change.revision <= revision)?.entry;
+  return changes.some(
+    ({ entry }) => isSameEvent(entry, old) && entry.createRevision > revision && entry.createRevision < deletedAt,
+  );
 }
 
 /** Restores a stream from its start. Until its last part, it is sealed, so that it is neither read nor appended to. */
