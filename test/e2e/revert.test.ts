@@ -97,6 +97,7 @@ test('undo points to revert if it refuses, or restores a part of a delete', asyn
   const refused = await kvorum(`undo ${revision}`);
   expect(refused.code).toBe(2);
   expect(refused.stderr).toContain(`kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`);
+  expect(refused.stderr).toContain('a delete of more than 10,000 keys takes several revisions');
 
   for (const part of [0, 1, 2])
     await kv.batch(Array.from({ length: 3_400 }, (_, at) => ({ put: `many/${part}-${at}`, value: '' })));

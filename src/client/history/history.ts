@@ -97,7 +97,7 @@ export async function undo(
   } catch (error) {
     if (!KvorumError.is(error, 'TOO_LARGE') && !KvorumError.is(error, 'CONFLICT')) throw error;
     const { code, message, details } = error;
-    const advice = `to restore the keys in parts and keep later writes, use kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`;
+    const advice = `to restore the keys in parts and keep later writes, use kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}; a delete of more than 10,000 keys takes several revisions, so for such a delete give times before and after it instead`;
     throw new KvorumError(code, `${message}; ${advice}`, { details, cause: error });
   }
 }
