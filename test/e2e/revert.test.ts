@@ -53,6 +53,16 @@ test('revert shows its plan, applies it with the printed command, and prints how
   expect(readdirSync(planDirectory).filter((name) => name.startsWith('kvorum-revert'))).toEqual([]);
 });
 
+test('revert says that it deletes an overwritten key whose old version had a lease', async () => {
+  const { revision } = await kv.put('leased/1', 'old', { lease: await kv.lease({ ttlMs: 600_000 }) });
+  await kv.put('leased/1', 'bad');
+  const plan = await kvorum(`revert --prefix leased/ --from ${revision}`);
+  expect(plan.stdout).toMatch(/1 +to delete or leave absent, had a lease.* leased\/1\n/);
+  const { stdout } = await kvorum(suggestedCommand(plan.stdout));
+  expect(stdout).toMatch(/^deleted or left absent, had a lease.*: leased\/1\n/);
+  expect(await textOf('leased/1')).toBeUndefined();
+});
+
 test('revert refuses bad input and changes to a log before it writes', async () => {
   const { revision } = await kv.put('before', '');
   await log(kv, 'app/log/', { Noted: z.string() }).publish({ type: 'Noted', data: '' });

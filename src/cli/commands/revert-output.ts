@@ -19,10 +19,19 @@ const unwrittenLabels = {
   done: 'already reverted',
   changedLater: 'kept, changed after the period',
   leased: 'kept, held by a lease',
-  notRestored: 'left absent, had a lease or an expired TTL',
 };
-const planLabels: Record<Outcome, string> = { restore: 'to restore', delete: 'to delete', ...unwrittenLabels };
-const resultLabels: Record<Outcome, string> = { restore: 'restored', delete: 'deleted', ...unwrittenLabels };
+const planLabels: Record<Outcome, string> = {
+  restore: 'to restore',
+  delete: 'to delete',
+  notRestored: 'to delete or leave absent, had a lease or an expired TTL',
+  ...unwrittenLabels,
+};
+const resultLabels: Record<Outcome, string> = {
+  restore: 'restored',
+  delete: 'deleted',
+  notRestored: 'deleted or left absent, had a lease or an expired TTL',
+  ...unwrittenLabels,
+};
 
 function formatKey(key: ByteString): string {
   return escapeKey(fromByteString(key));
