@@ -90,7 +90,7 @@ async function readAgain(store: RevertStore, keys: readonly PlannedKey[], option
   for (let at = 0; at < keys.length; at += concurrentKeysMax)
     current.push(...(await Promise.all(keys.slice(at, at + concurrentKeysMax).map(readKey))));
   try {
-    await store.calls.get(firstKey, options.planRevision);
+    await store.checkNotCompacted(firstKey, options.planRevision);
     return { keys: current, revision, hasHistoryGap: false };
   } catch (error) {
     if (!KvorumError.is(error, 'COMPACTED')) throw error;

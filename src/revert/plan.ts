@@ -60,7 +60,7 @@ export async function* findDifferences(
     }
     yield await readAll(keys);
     // A key's history ends without an error where it was compacted. This read fails if that has hidden a later delete.
-    if (period.to > 0) await store.calls.get(span.start, period.to);
+    if (period.to > 0) await store.checkNotCompacted(span.start, period.to);
   }
 }
 

@@ -28,6 +28,11 @@ export class RevertStore {
     return (await this.calls.keyHistory(readableKey, 0, 1)).revision;
   }
 
+  /** Fails with COMPACTED if `revision` is gone. A get at a revision could miss that on a follower that lags. */
+  async checkNotCompacted(readableKey: ByteString, revision: Revision): Promise<void> {
+    await this.calls.keyHistory(readableKey, revision, 1);
+  }
+
   /** Unlike a get, the key's history also shows a delete. */
   async readState(key: ByteString, old: OldVersion | undefined, revision: Revision): Promise<KeyState> {
     const { changes } = await this.calls.keyHistory(key, revision, 1);
