@@ -84,6 +84,14 @@ test.each<[string, Read]>([
   expect([read(), read({ kind: 'range' })]).toEqual(['follower', 'follower']);
 });
 
+test('a get that once stalled on the leader does not excuse slow ranges on the follower', () => {
+  const { read, waitForFollower } = createClient();
+  expect(read({ leaderMs: 5_000 })).toBe('leader');
+  for (let count = 0; count < 30; count++) read({ level: 13 });
+  waitForFollower();
+  expect([read({ kind: 'range', followerMs: 1_000 }), read()]).toEqual(['follower', 'leader']);
+});
+
 test('large ranges stay on a follower if the leader is as slow', () => {
   const { read, waitForFollower } = createClient();
   const large = { kind: 'range', followerMs: 400, leaderMs: 400 };

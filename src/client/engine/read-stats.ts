@@ -27,6 +27,8 @@ export class ReadStats {
   lastSampleMs = 0;
   lastLatencyTrialAtMs = -Infinity;
   sampledAtMs = -Infinity;
+  /** Like `scanLatencyMs`, but without stalled gets and abandoned reads, which a leader also has during an election. */
+  private usualScanMs = 0;
   private readonly context: EngineContext;
   private laggingUntilMs = -Infinity;
 
@@ -39,6 +41,7 @@ export class ReadStats {
     this.laggingUntilMs = -Infinity;
     this.readLatencyMs = 0;
     this.scanLatencyMs = 0;
+    this.usualScanMs = 0;
     this.sampleCount = 0;
   }
 
@@ -54,6 +57,7 @@ export class ReadStats {
     const tookMs = nowMs - request.sentAtMs;
     const isGet = isLatencySample(request);
     if (!isGet || tookMs >= stalledGetMsMin) this.scanLatencyMs = smooth(this.scanLatencyMs, tookMs);
+    if (!isGet) this.usualScanMs = smooth(this.usualScanMs, tookMs);
     if (!isGet || request.sentAtMs < this.sampledAtMs) return;
     this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : smooth(this.readLatencyMs, tookMs);
     this.lastSampleMs = tookMs;
@@ -71,7 +75,7 @@ export class ReadStats {
    * which only returns the reads to the leader for a while.
    */
   hasSlowerScansThan(leader: ReadStats): boolean {
-    return isSlower(this.scanLatencyMs, Math.max(quickScanMsMax, leader.scanLatencyMs, leader.readLatencyMs));
+    return isSlower(this.scanLatencyMs, Math.max(quickScanMsMax, leader.usualScanMs, leader.readLatencyMs));
   }
 
   /** Records that the node served the request, or rejected it as temporarily unavailable. */
