@@ -27,7 +27,10 @@ test('every kind of timer and clock follows virtual time', async () => {
     abortedSleep: () => expect(sleep(9_000, 0, { signal: AbortSignal.timeout(5_000) })).rejects.toThrow('aborted'),
     async intervals() {
       let count = 0;
-      for await (const _ of every(1_000)) if (++count === 5) break;
+      for await (const step of every(1_000, 1)) {
+        count += step;
+        if (count === 5) break;
+      }
     },
     async refresh() {
       await new Promise((resolve) => {

@@ -61,6 +61,18 @@ test('a Fastify session lasts until it is destroyed, and a code works at most on
   );
 });
 
+test('Fastify responds with 503 if a code was deleted, but an outage hides its value', async () => {
+  const fault = { kind: 'cutOff', variant: 'brief', at: 'web: get codes/*', nth: 1 } as const;
+  await search(
+    async (world) => {
+      const { call, send } = addWeb(world);
+      const headers = { 'x-code': await call(({ codes }) => codes.issue('ada')) };
+      expect((await send({ method: 'POST', url: '/login', headers })).statusCode).toBe(401);
+    },
+    { replay: { seed: 1, nodes: 1, outageMs: 15_000, faults: [fault] } },
+  );
+});
+
 test('the Fastify rate limiter blocks nobody for ever, and every instance learns of a flag', async () => {
   await search(async (world) => {
     const { send } = addWeb(world);
