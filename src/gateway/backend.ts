@@ -267,6 +267,9 @@ export interface Backend {
   /** The TTL with which a lease was granted, if this node has applied the grant. It checks no rights. */
   findLeaseTtlMs(id: LeaseId): number | undefined;
 
+  /** Notes the principal's address as that of the lease's last renewal, which must have succeeded. */
+  recordRenewal(id: LeaseId, principal: Principal): void;
+
   /** Whether this node knows the lease as a TTL lease. It checks no rights. */
   isTtlLease(id: LeaseId): boolean;
 

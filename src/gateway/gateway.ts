@@ -210,6 +210,11 @@ export class Gateway implements Backend {
     return this.context.node.stateMachine?.findLeaseTtlMs(id);
   }
 
+  recordRenewal(id: LeaseId, principal: Principal): void {
+    const address = remoteAddressOf(principal);
+    if (address !== '') this.context.node.usageMeter.renewals.record(id, { address, atMs: this.env.clock.nowMs() });
+  }
+
   status(): ReturnType<Backend['status']> {
     const { node } = this.context;
     return { status: node.status(), health: node.health };

@@ -3,6 +3,7 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
 import { mebibyte } from '../../../src/base/settings.js';
+import { inspectionMethod } from '../../../src/client/internal.js';
 import { engineBytesMax } from '../../../src/gateway/engine.js';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
@@ -73,6 +74,21 @@ test('keep-alives of one tick become one command, are answered in order, and a h
     [long, 60],
   ]);
   expect([await stream.ended(), execute.mock.calls.length]).toEqual(['OK', 1]);
+});
+
+test('keep-alives from 1,000 addresses share one command, and each lease shows its own address', async () => {
+  const grants = await Promise.all(Array.from({ length: 1_000 }, () => grant(30)));
+  const addresses = grants.map((_grant, at) => `10.0.${at >> 8}.${at & 255}`);
+  const execute = vi.spyOn(node.backend, 'execute');
+  const streams = grants.map(({ ID }, at) =>
+    node.open('Lease.LeaseKeepAlive', { connection: { address: addresses[at] ?? '', isLocal: false } }).send({ ID }),
+  );
+  await untilVirtual(cluster, () => streams.every(({ responses }) => responses.length === 1));
+  for (const stream of streams) stream.halfClose();
+  expect(execute.mock.calls.length).toBe(1);
+  const ids = grants.map(({ ID }) => Number(ID));
+  const owners = await node.backend.withClient(anonymousPrincipal, (kv) => kv[inspectionMethod]().readLeaseOwners(ids));
+  expect(ids.map((id) => owners.get(id)?.address)).toEqual(addresses);
 });
 
 test('the keep-alives that await a response are bounded over all streams', async () => {

@@ -5,7 +5,7 @@
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
-import { principalKey, remoteAddressOf } from '../../context.js';
+import { principalKey } from '../../context.js';
 import { backendTimeoutMs, type EtcdContext } from '../context.js';
 import { etcdErrors, grpcCodes, toEtcdError } from '../errors.js';
 import type { MethodRequest, MethodResponse } from '../proto/methods.js';
@@ -79,8 +79,9 @@ export class KeepAliveBatcher {
   private async keepAlive(ID: bigint, call: EtcdCall): Promise<Response> {
     const { context } = this;
     if (!isLeaseId(ID)) return { header: context.buildHeader(), ID };
+    const principal = { ...call.principal, connection: call.connection };
     while (!call.isCancelled) {
-      const { indexByLeaseId, result } = this.getOrCreateBatch({ ...call.principal, connection: call.connection });
+      const { indexByLeaseId, result } = this.getOrCreateBatch(principal);
       const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
       indexByLeaseId.set(Number(ID), position);
       this.pendingRequestCount++;
@@ -89,6 +90,8 @@ export class KeepAliveBatcher {
       if (renewal === undefined) throw etcdErrors.timedOut;
       if (renewal.state === 'denied') throw etcdErrors.permissionDenied;
       if (renewal.state === 'missing') return { header: context.buildHeader(revision), ID };
+      // The node has seen only the address of the batch's first keep-alive.
+      context.backend.recordRenewal(Number(ID), principal);
       // Clients count the TTL from when the response arrives, so report the time that remains. If none
       // remains, renew again.
       if (renewal.remainingMs > 0)
@@ -98,8 +101,7 @@ export class KeepAliveBatcher {
   }
 
   private getOrCreateBatch(principal: Principal): RenewalBatch {
-    // Each address has its own batch, so that the node can report where a lease is renewed from.
-    const name = `${principalKey(principal)}\n${remoteAddressOf(principal)}`;
+    const name = principalKey(principal);
     const open = this.batchesByPrincipal.get(name);
     if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;
