@@ -198,14 +198,21 @@ export class GatewayEngine extends ClientEngine {
     waits.recordInOverload(nowMs - submittedAtMs, scheduled.cost, this.principal ?? 'anonymous', origin, nowMs);
   }
 
-  protected override wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected override wrapCallback(request: EngineRequest, done: EngineCallback, caller?: object): EngineCallback {
     const { waitTracker } = this.gatewayContext;
     waitTracker?.beginWait();
     return (result) =>
       this.completions.add(() => {
         waitTracker?.endWait();
+        if (result instanceof KvorumError) this.countIfShed(request, result, caller as RemoteOrigin | undefined);
         done(result);
       });
+  }
+
+  /** The node never sees a write that this engine sheds. An error with a cause comes from the node, which counted it. */
+  private countIfShed(request: EngineRequest, { code, details }: KvorumError, origin = ownOrigin): void {
+    if (code !== 'OVERLOADED' || details['cause'] !== undefined || !requestTraits(request).isMutation) return;
+    this.gatewayContext.node.usageMeter.onFailure({ name: this.principal ?? 'anonymous' }, origin.address, code);
   }
 
   override beginCallerWait(): void {

@@ -2,6 +2,7 @@
 
 import { afterEach, describe, expect, test } from 'vitest';
 import type { KvorumError } from '../../src/base/errors.js';
+import { inspectionMethod, readClusterUsage } from '../../src/client/internal.js';
 import type { Backend, BackendCallOptions, Command, WatchEvent, WatchRequest } from '../../src/gateway/backend.js';
 import { engineIdleMs, enginesMax } from '../../src/gateway/engine-pool.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
@@ -171,6 +172,29 @@ describe('commands', () => {
     expect(await rejected).toMatchObject({ code: 'OVERLOADED', outcome: 'none' });
     expect(new Set((await Promise.all(held)).map(({ code }) => code))).toEqual(new Set(['ABORTED']));
     expect(await other).toMatchObject({ code: 'OK' });
+  });
+
+  test('the usage counts a relayed write once, and a write that the engine sheds as a refusal', async () => {
+    const { backend } = await start();
+    await backend.execute(put('a'), call);
+    const options = { windowMs: 1_000, limit: 5 };
+    const measuring = cluster.client({ name: 'operator' })[inspectionMethod]();
+    const usage = readClusterUsage(measuring, options);
+    await cluster.advance(200);
+    const from = (address: string) => ({
+      principal: { ...anonymousPrincipal, connection: { address, isLocal: false } },
+    });
+    await backend.execute(put('a'), from('10.0.0.1'));
+    const aborter = new AbortController();
+    const large = put('a', new Uint8Array(1_048_575));
+    const flooder = { ...from('10.0.0.2'), signal: aborter.signal };
+    const flood = Array.from({ length: 65 }, () => failure(backend.execute(large, flooder)));
+    aborter.abort();
+    await Promise.all(flood);
+    const { callers } = await usage;
+    const rowOf = (address: string) => callers.find(({ name }) => name === address);
+    expect(rowOf('10.0.0.1')).toMatchObject({ writes: 1, refusals: 0 });
+    expect(rowOf('10.0.0.2')).toMatchObject({ refusals: 1 });
   });
 
   test('malformed requests fail alone', async () => {

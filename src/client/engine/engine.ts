@@ -253,7 +253,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
     done: EngineCallback,
     caller?: object,
   ): Pick<PendingRequest, 'cancel'> {
-    const callback = this.wrapCallback(request, done);
+    const callback = this.wrapCallback(request, done, caller);
     const pending = createRequest(
       this,
       this.seenRevision.withMinRevision(request),
@@ -270,7 +270,7 @@ export class ClientEngine implements ConnectionEvents, RequestOwner {
    * A hook for subclasses: a caller starts to wait for a response. The returned function is called instead of
    * `done`.
    */
-  protected wrapCallback(_request: EngineRequest, done: EngineCallback): EngineCallback {
+  protected wrapCallback(_request: EngineRequest, done: EngineCallback, _caller?: object): EngineCallback {
     return done;
   }
 
