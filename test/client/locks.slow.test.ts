@@ -431,6 +431,22 @@ describe('tryLock', () => {
       for (const one of [kv, other]) expect(await one.tryLock('jobs', { shared: true })).toBeDefined();
     }));
 
+  test('does not read a long wait queue, which only an error that names the holder needs', () =>
+    withCluster(async (kv, cluster) => {
+      const { token } = await kv.lock('jobs');
+      const aborter = new AbortController();
+      const waiting = Array.from({ length: 20 }, () => errorOf(kv.lock('jobs', { signal: aborter.signal })));
+      await cluster.waitFor(async () => (await kv.count({ prefix: 'jobs/' })) === 21);
+      const other = cluster.client({ name: 'other' });
+      const range = vi.spyOn(other, 'range');
+      expect(await other.tryLock('jobs')).toBeUndefined();
+      expect(range).not.toHaveBeenCalled();
+      await expect(other.lock('jobs', { waitMs: 0 })).rejects.toMatchObject({ details: { token } });
+      expect(range).toHaveBeenCalledOnce();
+      aborter.abort();
+      await Promise.all(waiting);
+    }));
+
   test('does not wait for another task with the same lease', () =>
     withCluster(async (kv) => {
       const lease = await kv.lease({ ttlMs: 5_000 });

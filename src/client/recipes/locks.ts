@@ -34,6 +34,8 @@ export interface LockRequest {
 export interface ContenderRequest extends Omit<LockRequest, 'mode'> {
   readonly mode: ContenderMode;
   readonly value: string | Uint8Array;
+  /** The caller discards the error of a held lock, so the holder is not looked up for it. */
+  readonly ignoresHolder?: boolean;
 }
 
 export interface LocksCalls {
@@ -75,7 +77,7 @@ export class Locks {
 
   async tryLock(request: LockRequest): Promise<Lock | undefined> {
     try {
-      return await this.lock({ ...request, waitMs: 0 });
+      return await this.acquire({ ...request, value: request.mode, waitMs: 0, ignoresHolder: true });
     } catch (error) {
       // Only a TIMEOUT of the operation `lock` means that the lock is taken. A write that gets no response
       // also fails with TIMEOUT, but names its own operation.
@@ -220,6 +222,7 @@ export class Locks {
         position,
       );
       const isLong = position.contenderSample?.isComplete === false && mode !== 'shared';
+      if (request.ignoresHolder === true) return waiter.wait(isLong);
       if (waitMs === 0)
         return waiter.wait(isLong).catch((error: unknown) => this.#throwWithHolder(error, name, position));
       const own = { token: position.token, mode };
