@@ -25,6 +25,18 @@ test('prefixes are summed to the depth, and only the largest are kept', () => {
   });
 });
 
+test('a prefix that lacks its last separator still groups its keys', () => {
+  const sizes = new PrefixSizes({ ...options, prefix: 'orders', depth: 1 });
+  for (const key of ['orders-old/1', 'orders/1', 'orders/2026/1']) sizes.add(key, 0);
+  expect(sizes.finish()).toMatchObject({
+    ungrouped: { keys: 0 },
+    prefixes: [
+      { prefix: 'orders/', keys: 2 },
+      { prefix: 'orders-old/', keys: 1 },
+    ],
+  });
+});
+
 test('a scan continues after its last key when its revision is compacted', async () => {
   const keys = ['a/1', 'a/2', 'a/3', 'b/1', 'b/2'];
   function* range({ start = new Uint8Array() }) {

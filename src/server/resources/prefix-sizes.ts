@@ -106,7 +106,8 @@ export class PrefixSizes {
     while (this.openPrefixes.length < depth) {
       const parent = this.openPrefixes.at(-1) ?? this.total;
       // A level is never empty, so the first prefix of /registry/pods/web is /registry/.
-      const at = key.indexOf(separator, parent.prefix.length + 1);
+      const startsLevel = parent.prefix === '' || parent.prefix.endsWith(separator);
+      const at = key.indexOf(separator, parent.prefix.length + (startsLevel ? 1 : 0));
       if (at === -1) return;
       this.openPrefixes.push({ prefix: key.slice(0, at + separator.length), keys: 0, bytes: 0 });
       this.prefixCount++;
