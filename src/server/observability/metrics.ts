@@ -15,12 +15,9 @@ import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
 import type { CertificateReloader } from '../tls/cert-reloader.js';
 import { reportedUsersMax, type ClientExpiries } from '../tls/client-expiries.js';
+import { usageMetrics, type UsageMetricSource } from './usage-metrics.js';
 
-/** The objects that metrics are read from. */ import {
-  usageMetrics,
-  type UsageMetricSource,
-} from './usage-metrics.js';
-
+/** The objects that metrics are read from. */
 export interface MetricSource extends UsageMetricSource {
   readonly listeners: {
     readonly isExposed: boolean;
