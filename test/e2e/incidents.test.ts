@@ -43,13 +43,15 @@ function repeat(step: () => Promise<unknown>): () => Promise<void> {
   return () => ((isRunning = false), running);
 }
 
-/** A stall of the machine can empty a measurement, so it is repeated until the first rows match. */
-async function expectTop(pattern: RegExp, flags = ''): Promise<string> {
+/** A stall of the machine can empty a measurement or hide a node's response, so the command is repeated. */
+async function expectOutput(line: string, pattern: RegExp): Promise<string> {
   let stdout = '';
-  const matches = async () => pattern.test((stdout = (await kvorum(`top --interval 500ms${flags}`)).stdout));
-  await until(matches, `top to match ${pattern}`).catch(() => expect(stdout).toMatch(pattern));
+  const matches = async () => pattern.test((stdout = (await kvorum(line)).stdout));
+  await until(matches, `${line} to match ${pattern}`).catch(() => expect(stdout).toMatch(pattern));
   return stdout;
 }
+
+const expectTop = (pattern: RegExp, flags = '') => expectOutput(`top --interval 500ms${flags}`, pattern);
 
 beforeAll(async () => {
   const limits = { streamsMax: 300 };
@@ -104,8 +106,13 @@ test('top, its route and the owners of leases need root', async () => {
     expect(stdout + stderr).toContain('root');
   }
   expect((await post('s1', '/v1/usage?windowMs=100', undefined, 'GET')).status).toBe(403);
-  const { text } = await post('admin', '/v1/usage?windowMs=100', undefined, 'GET');
-  expect(JSON.parse(text)).toMatchObject({ groupedBy: 'user', nodes: Array(3).fill({ state: 'counted' }) });
+  const isComplete = async () => {
+    const { text } = await post('admin', '/v1/usage?windowMs=100', undefined, 'GET');
+    return /"groupedBy":"user"(.*?"state":"counted"){3}/.test(text);
+  };
+  await until(isComplete, 'the usage of all nodes');
+  expect((await post('s1', '/v1/leases', { ttlMs: 3_600_000 })).status).toBeLessThan(300);
+  expect((await post('s1', '/v1/leases?owners=true', undefined, 'GET')).status).toBe(403);
 });
 
 test('a heavy reader on the native API', async () => {
@@ -134,7 +141,12 @@ test('a conflict loop on the etcd API', async () => {
 });
 
 test('a watch leak, of which status and doctor warn', async () => {
-  const kv = await connect({ endpoints: [follower], endpointsOnly: true, token: tokens.get('s9') });
+  const kv = await connect({
+    endpoints: [follower],
+    endpointsOnly: true,
+    token: tokens.get('s9'),
+    timeoutMs: waitTimeoutMs,
+  });
   await Promise.all(Array.from({ length: 250 }, (_, at) => kv.watch({ prefix: `s9/${at}/` }).started));
   await expectTop(/^user .*\ns9 .* 250 +0$/m);
   for (const command of ['status', 'doctor --no-probe']) {
@@ -149,9 +161,9 @@ test('a stuck lock on the HTTP API, with a native waiter', async () => {
   const { token } = JSON.parse((await post('s11', '/v1/locks', { name: 'stuck', lease })).text) as { token: number };
   const waiting = clientOf('s12').lock('stuck');
   await until(async () => (await clientOf('s12').count({ prefix: 'stuck/' })) === 2, 'the waiter');
-  expect((await kvorum('lock --show stuck')).stdout).toMatch(/^state .*\nholds +s11 +127\.0\.0\.1 .*\nwaits +s12 +127/);
+  await expectOutput('lock --show stuck', /^state .*\nholds +s11 +127\.0\.0\.1 .*\nwaits +s12 +127/);
   expect((await kvorum('lock --show stuck', 's1')).stdout).toMatch(/\nholds +- +- /);
-  expect((await kvorum('lease list --owners')).stdout).toMatch(new RegExp(`^${lease}\t.*\t1\ts11\t127.0.0.1$`, 'm'));
+  await expectOutput('lease list --owners', new RegExp(`^${lease}\t.*\t1\ts11\t127.0.0.1$`, 'm'));
   await expect(clientOf('s13').lock('stuck', { waitMs: 0 })).rejects.toMatchObject({ details: { token } });
   await clientOf('s11').revokeLease(lease);
   await (await waiting).release();
@@ -159,8 +171,7 @@ test('a stuck lock on the HTTP API, with a native waiter', async () => {
 
 test('a worker shows its owner, and history shows times', async () => {
   const worker = task(clientOf('s14'), 's14/jobs/', { input: z.string() }).work(() => undefined);
-  const workers = await until(async () => (await kvorum('task workers s14/jobs/')).stdout || false, 'the worker');
-  expect(workers).toMatch(/^\S+\t\d+\ts14\t127\.0\.0\.1\n$/);
+  await expectOutput('task workers s14/jobs/', /^\S+\t\d+\ts14\t127\.0\.0\.1\n$/);
   await worker.close();
   expect((await kvorum('history --times s1/state', 's1')).stdout).toMatch(/^\d+\t\d{4}-\S+Z\tx\n$/);
 });
