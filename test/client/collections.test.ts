@@ -303,6 +303,16 @@ describe('a call', () => {
       expect(idsOf(await users.range().all())).toBe('2');
     }));
 
+  test('an update in a transaction that modifies its entry but skips the write returns the stored value', () =>
+    withClient(async (kv) => {
+      const counters = kv.collection('counters/', z.object({ n: z.int() }));
+      await counters.put('1', { n: 0 });
+      const updated = await kv.transact((tx) =>
+        counters.in(tx).update('1', (entry) => void Object.assign(entry?.value ?? {}, { n: 7 })),
+      );
+      expect(updated?.value).toEqual({ n: 0 });
+    }));
+
   test('update can skip the write or create the entry, and rejects promises', () =>
     withClient(async (kv) => {
       const counts = kv.collection('counts/', z.int());

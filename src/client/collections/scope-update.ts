@@ -54,9 +54,9 @@ export async function prepareUpdate<Value, Input>(
   return async () => {
     countPendingUpdate(scope, key, -1);
     const before = currentEntries().get(key)?.[0];
-    const entry = before && update.entryOf(before);
-    const input = fn(entry);
-    if (input === undefined) return entry;
+    const input = fn(before && update.entryOf(before));
+    // The function may have modified its entry, so the stored value is decoded again.
+    if (input === undefined) return before && update.entryOf(before);
     if (input instanceof Promise) check.checkUpdateResult(input);
     const value = update.encode(input, before);
     // An entry that this transaction has written does not show its lease.
