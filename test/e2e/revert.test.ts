@@ -53,6 +53,13 @@ test('revert shows its plan, applies it with the printed command, and prints how
   expect(readdirSync(planDirectory).filter((name) => name.startsWith('kvorum-revert'))).toEqual([]);
 });
 
+test('revert warns of a time before the first write, and offers no command for an empty plan', async () => {
+  await kv.put('young/1', 'v');
+  expect((await kvorum('revert --prefix young/ --from 20d')).stderr).toContain("precedes the cluster's first write");
+  const { stdout } = await kvorum('revert --prefix yuong/ --from 0');
+  expect([stdout.includes('No key below these prefixes'), stdout.includes('--yes')]).toEqual([true, false]);
+});
+
 test('revert says that it deletes an overwritten key whose old version had a lease', async () => {
   const { revision } = await kv.put('leased/1', 'old', { lease: await kv.lease({ ttlMs: 600_000 }) });
   await kv.put('leased/1', 'bad');

@@ -99,6 +99,8 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
   if (latest > planRevision)
     throw new UsageError(`revision ${latest} is in the future: the cluster is at revision ${planRevision}`);
   if (from > period.to) throw new UsageError(`--from (revision ${from}) is after --to (revision ${period.to})`);
+  if (from === 0 && flags.from instanceof Date)
+    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
   const tally = new Tally();
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
   try {
