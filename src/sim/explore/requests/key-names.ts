@@ -68,12 +68,14 @@ const logDirectories = /^([esfc]\/|about$)/;
 export class KeyNames {
   private readonly queuePrefixes = new Set<ByteString>();
   private readonly logPrefixes = new Set<ByteString>();
+  private readonly lockQueues = new Set<ByteString>();
   private readonly lockByKey = new Map<ByteString, ByteString>();
   private readonly lockByLease = new Map<number | undefined, ByteString>();
 
   learn({ verb, key, value, leaseId }: Step): void {
     if (verb === 'lock') {
       const lock = key.slice(0, key.lastIndexOf('/'));
+      this.lockQueues.add(`${lock}/`);
       this.lockByKey.set(key, lock);
       this.lockByLease.set(leaseId, lock);
     }
@@ -90,6 +92,8 @@ export class KeyNames {
   name(step: Step): StepName | undefined {
     const lock = step.key === '' ? this.lockByLease.get(step.leaseId) : this.lockByKey.get(step.key);
     if (lock !== undefined) return fillIn(lockWords[step.verb] ?? '', lock);
+    if (step.verb === 'changes' && this.lockQueues.has(step.key))
+      return fillIn('check who holds the lock %', step.key.slice(0, -1));
     if (isRegistration(step)) return fillIn('register under %', step.key.slice(0, -32));
     return (
       applyRules(step, this.queuePrefixes, queueDirectories, queueRules) ??

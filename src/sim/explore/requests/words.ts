@@ -63,6 +63,8 @@ export function describeResult({ request, role, steps }: RecordedRequest, result
   if (result instanceof KvorumError) return role === 'read' ? result.code : `${result.code}, outcome ${result.outcome}`;
   if (role !== 'read') {
     if (!hasSucceeded(request, result)) return steps[0]?.verb === 'lock' ? 'taken by another' : 'condition failed';
+    // The write of a contender succeeds whether or not another one holds the lock.
+    if (steps[0]?.verb === 'lock') return 'in its queue';
     const isIncrement = steps.length === 1 && steps[0]?.verb === 'increment' && result.kind === 'transacted';
     return isIncrement ? describeRecord(result.results.at(-1)?.records[0]) : 'ok';
   }
