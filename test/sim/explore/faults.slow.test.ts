@@ -29,6 +29,16 @@ describe('a fault of the instance that writes', () => {
     expect(faultsOf(error)).toEqual(['crashAfter']);
   });
 
+  test('a fault finds its write although a library draws another id in each run', async () => {
+    let runs = 0;
+    const scenario: Scenario = async (world) => {
+      const key = `balances/VxStGXR_ZjdHi-myT${'Q'.repeat(runs++)}`;
+      await world.service('bank', (kv) => kv)((kv) => kv.increment(key, 5));
+      expect(await text(world.kv, key)).toBe('5');
+    };
+    expect(faultsOf(await failureOf(scenario, only('crashAfter')))).toEqual(['crashAfter']);
+  });
+
   test('crashBefore shows a response that precedes its write', async () => {
     const scenario = deposits(async (kv) => void kv.put('balance', '5').catch(() => undefined));
     expect(faultsOf(await failureOf(scenario))).toEqual(['crashBefore']);

@@ -26,6 +26,7 @@ export interface RequestSteps {
 
 const stepsPerAddressMax = 2;
 const addressKeyLengthMax = 60;
+const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi;
 
 /** Returns `undefined` for the client's own housekeeping. */
 export function toSteps(request: EngineRequest): RequestSteps | undefined {
@@ -106,15 +107,25 @@ export function formatKey(key: ByteString): string {
 /** Replaces UUIDs, and the words that contain a digit, by `*`. */
 export function maskIds(text: string): string {
   return text
-    .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/gi, '*')
+    .replace(uuidPattern, '*')
     .replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '*' : word))
     .replace(/\bq\/[a-f]\//, 'q/*/');
+}
+
+/** Replaces the long words that may be random ids by `*`. Those of nanoid, for example, need not have a digit. */
+export function maskRandomIds(text: string): string {
+  return text.replace(/[\w-]{16,}|[0-9a-f]{8,}/g, (word) => (/\d|[A-Z]/.test(word) ? '*' : word));
+}
+
+function maskKey(key: ByteString): string {
+  const printable = key.replace(/[^ -~]/g, '.');
+  return maskIds(maskRandomIds(printable.replace(uuidPattern, '*')));
 }
 
 /** Names a request in a plan. It has no source line, so that a replay still works after the code was edited. */
 export function toAddress(service: string, steps: readonly Step[]): string {
   const words = steps
     .slice(0, stepsPerAddressMax)
-    .map(({ verb, key }) => `${verb} ${maskIds(key.replace(/[^ -~]/g, '.')).slice(0, addressKeyLengthMax)}`.trim());
+    .map(({ verb, key }) => `${verb} ${maskKey(key).slice(0, addressKeyLengthMax)}`.trim());
   return `${service}: ${words.join(', ')}`;
 }

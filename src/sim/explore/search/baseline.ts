@@ -3,7 +3,7 @@
 import { asBuffer } from '../../../base/bytes.js';
 import type { RunPlan } from '../plan.js';
 import { describeEnd, faultFreeError, nondeterminismError } from '../report/failures.js';
-import { formatKey, hasSucceeded } from '../requests/steps.js';
+import { formatKey, hasSucceeded, maskRandomIds } from '../requests/steps.js';
 import { learnKeyNames, shorten } from '../requests/words.js';
 import { Durations } from '../run/durations.js';
 import type { RunOutcome } from '../run/run.js';
@@ -49,10 +49,6 @@ function listEffects({ log }: RunOutcome): string[] {
     });
   const notes = log.events.flatMap((event) => (event.type === 'note' ? [`note "${event.text}"`] : []));
   return [...writes, ...notes].filter((text) => text !== '').map(maskRandomIds);
-}
-
-function maskRandomIds(text: string): string {
-  return text.replace(/[\w-]{16,}|[0-9a-f]{8,}/g, (word) => (/\d|[A-Z]/.test(word) ? '*' : word));
 }
 
 function findDifference(first: readonly string[], second: readonly string[]): string | undefined {
