@@ -44,6 +44,29 @@ describe('a fault of the instance that writes', () => {
     expect(faultsOf(await failureOf(scenario))).toEqual(['crashBefore']);
   });
 
+  test('each line that writes through a shared helper gets its own faults', async () => {
+    const scenario: Scenario = async (world) => {
+      let charges = 0;
+      const call = world.service('shop', (kv) => kv);
+      await call(async (kv) => {
+        const save = (step: number) => kv.put('order', 'x'.repeat(step));
+        const done = (await text(kv, 'order'))?.length ?? 0;
+        if (done < 1) await save(1);
+        if (done < 2) await save(2);
+        if (done < 3) await save(3);
+        if (done < 4) await save(4);
+        if (done < 5) await save(5);
+        if (done < 6) await save(6);
+        if (done < 7) charges++;
+        if (done < 7) await save(7);
+        if (done < 8) await save(8);
+      });
+      expect(charges).toBe(1);
+    };
+    const error = await failureOf(scenario, { ...only('crashBefore'), runs: 9 });
+    expect(replayOf(error).faults).toMatchObject([{ nth: 7 }]);
+  });
+
   test('noResponse shows a retry after an unknown outcome, even for the first write of a client', async () => {
     const scenario = deposits((kv) => kv.increment('balance', 5).catch(() => kv.increment('balance', 5)));
     expect(faultsOf(await failureOf(scenario, only('noResponse')))).toEqual(['noResponse/brief']);

@@ -28,6 +28,8 @@ export const kindsMax = 500;
 const shapesPerLineMax = 4;
 const usualOccurrences = 3;
 const occurrencesMax = 6;
+/** A helper such as `save` makes another kind of write for each line that calls it. */
+const occurrencesWithCallersMax = 16;
 
 export class KindCatalog {
   isFull = false;
@@ -97,10 +99,15 @@ export function groupByKind(targets: readonly Target[]): Map<RequestKind, Target
 export function chooseOccurrences(occurrences: readonly Target[]): Target[] {
   const usual = [...occurrences.slice(0, usualOccurrences - 1), ...occurrences.slice(-1)];
   const chosen = new Set(usual);
-  for (const traitOf of [describeCircumstances, describeContent]) {
+  const traits = [
+    { traitOf: describeCircumstances, chosenMax: occurrencesMax },
+    { traitOf: describeContent, chosenMax: occurrencesMax },
+    { traitOf: describeCaller, chosenMax: occurrencesWithCallersMax },
+  ];
+  for (const { traitOf, chosenMax } of traits) {
     const seen = new Set([...chosen].map(traitOf));
     for (const target of occurrences) {
-      if (chosen.size === occurrencesMax) break;
+      if (chosen.size >= chosenMax) break;
       const trait = traitOf(target);
       if (!seen.has(trait)) chosen.add(target);
       seen.add(trait);
@@ -117,4 +124,8 @@ function describeContent({ recorded: { address, steps, callSite }, hasOwnKey }: 
   if (!hasOwnKey) return '';
   const values = steps.slice(0, 2).map(({ value }) => (value ? asBuffer(value.subarray(0, 200)).toString() : ''));
   return `${address} ${callSite?.lines[1]} ${maskIds(values.join())}`;
+}
+
+function describeCaller({ recorded: { role, callSite }, hasOwnKey }: Target): string {
+  return hasOwnKey && role === 'write' ? (callSite?.lines[1] ?? '') : '';
 }
