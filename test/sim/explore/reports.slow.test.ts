@@ -163,7 +163,20 @@ describe('a pass', () => {
     expect(result.untried.join('\n')).toMatch(
       /^lag, which.*\n\d+ planned runs beyond the option runs[^]*a TTL of 3\d\d\d s/,
     );
+    expect(result.summary).not.toContain('settle');
     expect(lines.at(-1)).toBe(result.summary);
+  });
+
+  test.each([
+    ['never', false, 'Not tried: what an instance does after an outage'],
+    ['only before its call', true, 'Not tried: any fault at 1 write after the last world.settle()'],
+  ])('of a scenario that settles %s says what that leaves out', async (_name, settles, sentence) => {
+    const scenario: Scenario = async (world) => {
+      const call = world.service('app', (kv) => kv.put('started', '').then(() => kv));
+      if (settles) await world.settle();
+      await call((kv) => kv.put('a', ''));
+    };
+    expect((await search(scenario, { runs: 2 })).summary).toContain(sentence);
   });
 });
 

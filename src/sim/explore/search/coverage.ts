@@ -19,11 +19,18 @@ export class Coverage {
   private excessiveTtlMs: number | undefined;
   private uncaughtError: string | undefined;
   private readonly isLogTruncated: boolean;
+  private readonly hasSettled: boolean;
+  /** The services' writes after the last `settle`, at which no fault is aimed. */
+  private readonly lateWriteCount: number;
 
-  constructor({ durations, log }: RunOutcome) {
+  constructor({ durations, log, settledRequestCount }: RunOutcome) {
     this.outageMs = durations.outageMs;
     this.excessiveTtlMs = durations.excessiveTtlMs;
     this.isLogTruncated = log.isTruncated;
+    this.hasSettled = settledRequestCount !== undefined;
+    this.lateWriteCount = log.requests
+      .slice(settledRequestCount ?? Infinity)
+      .filter(({ role, service }) => role === 'write' && service !== undefined).length;
   }
 
   add({ kind, faultKind }: Trial, { plan, firedFaults, durations, uncaughtError }: RunOutcome): void {
@@ -74,6 +81,10 @@ export class Coverage {
       agenda.sampleCount > 0
         ? 'most pairs of faults. A higher value of runs tries more.'
         : 'other combinations of faults.',
+      !this.hasSettled &&
+        'what an instance does after an outage, because the scenario does not wait for that. Call world.settle() before the assertions.',
+      this.lateWriteCount > 0 &&
+        `any fault at ${countOf(this.lateWriteCount, 'write')} after the last world.settle(). To include such writes, call it again after them.`,
       excessiveTtlMs !== undefined &&
         `outages over ${outageMsMax / 1_000} s, although a TTL of ${Math.round(excessiveTtlMs / 1_000)} s is in use.`,
       agenda.catalog.isFull && `the kinds of request after the first ${kindsMax}.`,
