@@ -93,6 +93,19 @@ describe('a failure', () => {
     expect(stale.message).toMatch(/^the replay is out of date: its fault crashAfter no longer fires/);
   });
 
+  test.each<[string, (kv: Kvorum) => unknown]>([
+    ['TTL', (kv) => kv.lock('sweeper', { ttlMs: 300_000 })],
+    ['timer', (kv) => kv.clock.setTimer(300_000, () => undefined)],
+  ])('names a %s that is longer than the wait for a recovery', async (name, start) => {
+    const scenario: Scenario = async (world) => {
+      world.service('sweeper', start, { instances: 1 });
+      await world.service('shop', (kv) => kv)((kv) => kv.increment('sold'));
+      expect((await world.kv.get('sold'))?.text()).toBe('1');
+    };
+    const { message } = await failureOf(scenario, only('crashAfter'));
+    expect(message).toContain(`A ${name} of 300 s is in use, but explore waits only two minutes`);
+  });
+
   test('that hangs after a fault says what it waits for', async () => {
     const { message } = await failureOf(async (world) => {
       const call = world.service('shop', (kv) => async () => {

@@ -15,6 +15,9 @@ const likelyCauses =
   'sockets, files, import(), or a timer function that was stored before the search began. ' +
   'Create all state inside the scenario, and use fakes for partners.';
 
+/** A longer TTL or timer, such as that of a session, is hardly part of a recovery. */
+const recoveryMsMax = 3_600_000;
+
 /** Equal for two runs that fail in the same way. `undefined` for a run that has passed. */
 export function failureSignature({ end }: RunOutcome): string | undefined {
   if (end.type === 'passed') return undefined;
@@ -32,8 +35,23 @@ export function bugError(outcome: RunOutcome, runNumber?: number): Error {
   return storyError(
     outcome,
     `${subject} ${end.type === 'hung' ? 'hangs' : 'fails'} with ${countOf(firedFaults.length, 'fault')}`,
-    [...new Set(firedFaults.map(explainFault)), `Repeat it with the option ${formatReplay(plan)}`],
+    [
+      ...new Set(firedFaults.map(explainFault)),
+      ...warnOfSlowRecovery(outcome),
+      `Repeat it with the option ${formatReplay(plan)}`,
+    ],
   );
+}
+
+/** A correct service fails too if its recovery takes longer than `settle` and the caller wait. */
+function warnOfSlowRecovery({ durations }: RunOutcome): string[] {
+  const { excessiveTtlMs = Infinity, excessiveTimerMs = Infinity } = durations;
+  const shortestMs = Math.min(excessiveTtlMs, excessiveTimerMs);
+  if (shortestMs > recoveryMsMax) return [];
+  const limit = `${shortestMs === excessiveTtlMs ? 'TTL' : 'timer'} of ${Math.round(shortestMs / 1_000)} s`;
+  return [
+    `A ${limit} is in use, but explore waits only two minutes. If the recovery depends on it, shorten it in this test.`,
+  ];
 }
 
 export function faultFreeError(outcome: RunOutcome): Error {

@@ -11,6 +11,8 @@ const ttlRounding = 1.06;
 export class Durations {
   /** The shortest TTL that no outage outlasts. */
   excessiveTtlMs: number | undefined;
+  /** The shortest timer that no outage outlasts. */
+  excessiveTimerMs: number | undefined;
   private longestLimitMs = defaultCallTimeoutMs;
   private longestTimerMs = 0;
   private longestKeyTtlMs = 0;
@@ -42,5 +44,6 @@ export class Durations {
 
   addTimer(delayMs: number): void {
     if (this.isLongestTimer(delayMs)) this.longestTimerMs = delayMs;
+    if (delayMs > outlastedMsMax) this.excessiveTimerMs = Math.min(this.excessiveTimerMs ?? Infinity, delayMs);
   }
 }
