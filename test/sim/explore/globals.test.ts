@@ -10,6 +10,7 @@ import { failureOf, only, runOnce, search } from './searches.js';
 const listGlobals = () => [
   ...[Date, Date.now, setTimeout, setInterval, setImmediate, clearTimeout, sleep, AbortSignal.timeout],
   ...[Math.random, randomUUID, crypto.randomUUID, performance.now, process.hrtime, process.hrtime.bigint, process.emit],
+  process.exit,
 ];
 
 const oneWrite: Scenario = async (world) => {
@@ -132,6 +133,16 @@ test('an unhandled rejection during a fault restarts the instance, and does not 
   };
   const { summary } = await search(scenario, { ...only('cutOff'), runs: 3 });
   expect(summary).toMatch(/An unhandled error made an instance restart: app: (UNAVAILABLE|TIMEOUT)/);
+});
+
+test('process.exit during a fault restarts the instance, and does not end the test runner', async () => {
+  const scenario: Scenario = async (world) => {
+    const call = world.service('app', (kv) => kv, { instances: 1 });
+    await call((kv) => kv.put('a', '').catch(() => process.exit(3)));
+    expect(await world.kv.get('a')).toBeDefined();
+  };
+  const { summary } = await search(scenario, { ...only('cutOff'), runs: 3 });
+  expect(summary).toContain('made an instance restart: app: UNAVAILABLE: app#1 called process.exit(3)');
 });
 
 test.each<[string, (fail: () => never) => unknown]>([

@@ -4,6 +4,7 @@ import crypto from 'node:crypto';
 import timers from 'node:timers';
 import timerPromises from 'node:timers/promises';
 import { toHex } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
 import type { Host } from './host.js';
 import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
 
@@ -132,11 +133,19 @@ function emit(host: Host, [event, error]: [string, unknown], callReal: () => unk
   return true;
 }
 
+/** A service may exit when it loses its lock. The error stops the code that follows, and is what its caller gets. */
+function exit(host: Host, [code = 0]: [(number | string)?]): never {
+  const error = new KvorumError('UNAVAILABLE', `${host.name} called process.exit(${code})`, { outcome: 'unknown' });
+  host.events.onUncaught(error);
+  throw error;
+}
+
 export function listReplacements(): Replacement[] {
   return [
     ...timerReplacements(),
     ...clockReplacements(),
     ...randomReplacements(),
     { owner: process, name: 'emit', call: emit },
+    { owner: process, name: 'exit', call: exit },
   ];
 }
