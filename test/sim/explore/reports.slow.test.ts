@@ -210,6 +210,15 @@ describe('a bad scenario', () => {
     expect(message).toMatch(causes);
   });
 
+  test('that waits for the clock in a loop says so', async () => {
+    const spin = () => {
+      const endMs = Date.now() + 5;
+      while (Date.now() < endMs) continue; // spin
+    };
+    const { message } = await failureOf((world) => world.service('app', (kv) => kv)(spin));
+    expect(message).toContain(`hangs without any fault: app#1 waits for the clock in a loop (${lineOf('spin')})`);
+  });
+
   test.each<[string, (world: ExploreWorld, run: number) => Promise<unknown>, RegExp]>([
     [
       'in a key',

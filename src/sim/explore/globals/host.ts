@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { TimerHandle } from '../../../base/env.js';
 import { Prng, randomUint32 } from '../../../base/prng.js';
 import type { VirtualProcess } from '../../world/machine/process.js';
-import { captureCallSite, type CallSite } from '../requests/call-sites.js';
+import { captureCallSite, formatCallSite, type CallSite } from '../requests/call-sites.js';
 
 export interface HostContext {
   readonly host: Host;
@@ -34,7 +34,11 @@ export interface HostEvents {
   onUncaught(error: unknown): void;
   /** The user's code has set a timer. */
   onTimerSet(delayMs: number): void;
+  /** The user's code will never return to the event loop. */
+  onHang(reason: string): void;
 }
+
+const clockReadsPerInstantMax = 1_000_000;
 
 export class Host {
   readonly process: VirtualProcess;
@@ -43,6 +47,8 @@ export class Host {
   /** The timers whose number the user's code has taken, and may pass to `clearTimeout`. */
   readonly timersById = new Map<number, { close(): unknown }>();
   private readonly context: HostContext = { host: this };
+  private clockReadAtMs = 0;
+  private clockReadCount = 0;
 
   constructor(process: VirtualProcess, events: HostEvents) {
     this.process = process;
@@ -56,6 +62,20 @@ export class Host {
 
   get isDead(): boolean {
     return this.process.state === 'dead';
+  }
+
+  /** Virtual time stands still while code runs, so only an exception can end a loop that waits for the clock. */
+  readClock(): VirtualProcess['clock'] {
+    const { clock } = this.process;
+    const nowMs = clock.nowMs();
+    this.clockReadCount = nowMs === this.clockReadAtMs ? this.clockReadCount + 1 : 1;
+    this.clockReadAtMs = nowMs;
+    if (this.clockReadCount <= clockReadsPerInstantMax) return clock;
+    const site = captureCallSite(true);
+    const loop = site === undefined ? 'a loop' : `a loop (${formatCallSite(site)})`;
+    const reason = `${this.name} waits for the clock in ${loop}, but virtual time passes only while it awaits a timer or a request`;
+    this.events.onHang(reason);
+    throw new Error(reason);
   }
 
   /** Runs `callback` now, as this host's code. */

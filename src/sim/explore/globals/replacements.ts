@@ -77,8 +77,8 @@ function timerReplacements(): Replacement[] {
   ];
 }
 
-function monotonicNs({ process }: Host): number {
-  return Math.round(process.clock.nowMs() * 1e6);
+function monotonicNs(host: Host): number {
+  return Math.round(host.readClock().nowMs() * 1e6);
 }
 
 function hrtime(host: Host, [since = [0, 0]]: [[number, number]?]): [number, number] {
@@ -88,8 +88,8 @@ function hrtime(host: Host, [since = [0, 0]]: [[number, number]?]): [number, num
 
 function clockReplacements(): Replacement[] {
   return [
-    { owner: Date, name: 'now', call: (host) => host.process.clock.wallMs() },
-    { owner: performance, name: 'now', call: (host) => host.process.clock.nowMs() },
+    { owner: Date, name: 'now', call: (host) => host.readClock().wallMs() },
+    { owner: performance, name: 'now', call: (host) => host.readClock().nowMs() },
     { owner: process.hrtime, name: 'bigint', call: (host) => BigInt(monotonicNs(host)) },
     { owner: process, name: 'hrtime', call: hrtime },
   ];

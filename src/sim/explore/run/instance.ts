@@ -39,6 +39,7 @@ export class Instance {
     this.service = options.service;
     const events = {
       onUncaught: (error: unknown) => this.exit('exits on an unhandled error', error),
+      onHang: (reason: string) => stage.hang(reason),
       // The backoffs during an outage would make each outage longer than the last.
       onTimerSet: (delayMs: number) => (stage.hasFault ? undefined : stage.durations.addTimer(delayMs)),
     };

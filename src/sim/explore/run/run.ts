@@ -102,7 +102,7 @@ class Run {
       ...(waits.size > 0 ? [`it waits for ${[...waits].join(' and ')}`] : []),
       ...(unstarted.length > 0 ? [`the start function of ${unstarted.join(' and ')} has not returned`] : []),
     ];
-    this.stage.end = { type: 'hung', reason: parts.join('; ') };
+    this.stage.hang(parts.join('; '));
   }
 
   private createWorld(): ExploreWorld {
@@ -169,6 +169,7 @@ class Run {
     const { stage } = this;
     const events: HostEvents = {
       onUncaught: (error) => stage.fail(error),
+      onHang: (reason) => stage.hang(reason),
       onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
     };
     const { host, env } = stage.cluster.createHost(name, events, () => engine.networkHandler);

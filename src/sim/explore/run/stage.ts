@@ -57,4 +57,8 @@ export class Stage {
   fail(error: unknown): void {
     this.end ??= { type: 'failed', error };
   }
+
+  hang(reason: string): void {
+    this.end ??= { type: 'hung', reason };
+  }
 }
