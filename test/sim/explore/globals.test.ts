@@ -3,7 +3,7 @@
 import { randomBytes, randomInt, randomUUID } from 'node:crypto';
 import { scheduler, setImmediate as nextTick, setInterval as every, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Scenario } from '../../../src/sim/index.js';
 import { failureOf, only, runOnce, search } from './searches.js';
 
@@ -143,6 +143,22 @@ test('process.exit during a fault restarts the instance, and does not end the te
   };
   const { summary } = await search(scenario, { ...only('cutOff'), runs: 3 });
   expect(summary).toContain('made an instance restart: app: UNAVAILABLE: app#1 called process.exit(3)');
+});
+
+test('a warning after a fault goes into the story, and only one before it is printed', async () => {
+  const printed = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => printed.mockRestore());
+  const scenario: Scenario = async (world) => {
+    let attempts = 0;
+    const call = world.service('app', (kv) => kv);
+    await call((kv) => {
+      process.emitWarning(`attempt ${++attempts}`);
+      return kv.put('a', '');
+    });
+    expect(attempts).toBe(1);
+  };
+  expect((await failureOf(scenario, only('crashAfter'))).message).toMatch(/app#2 +warns: attempt 2/);
+  expect(new Set(printed.mock.calls.flat())).toEqual(new Set(['attempt 1']));
 });
 
 test.each<[string, (fail: () => never) => unknown]>([

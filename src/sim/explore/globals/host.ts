@@ -36,6 +36,8 @@ export interface HostEvents {
   onTimerSet(delayMs: number): void;
   /** The user's code will never return to the event loop. */
   onHang(reason: string): void;
+  /** Returns false if Node should print the warning. */
+  captureWarning(text: string): boolean;
 }
 
 const clockReadsPerInstantMax = 1_000_000;

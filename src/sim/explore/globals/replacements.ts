@@ -140,6 +140,12 @@ function exit(host: Host, [code = 0]: [(number | string)?]): never {
   throw error;
 }
 
+/** The kit warns of each failed request and lost lease, which would fill the terminal during a search. */
+function emitWarning(host: Host, [warning]: [string | Error], callReal: () => unknown): void {
+  const text = typeof warning === 'string' ? warning : warning.message;
+  if (!host.events.captureWarning(text)) callReal();
+}
+
 export function listReplacements(): Replacement[] {
   return [
     ...timerReplacements(),
@@ -147,5 +153,6 @@ export function listReplacements(): Replacement[] {
     ...randomReplacements(),
     { owner: process, name: 'emit', call: emit },
     { owner: process, name: 'exit', call: exit },
+    { owner: process, name: 'emitWarning', call: emitWarning },
   ];
 }

@@ -40,6 +40,7 @@ export class Instance {
     const events = {
       onUncaught: (error: unknown) => this.exit('exits on an unhandled error', error),
       onHang: (reason: string) => stage.hang(reason),
+      captureWarning: (text: string) => stage.captureWarning(options.name, text),
       // The backoffs during an outage would make each outage longer than the last.
       onTimerSet: (delayMs: number) => (stage.hasFault ? undefined : stage.durations.addTimer(delayMs)),
     };

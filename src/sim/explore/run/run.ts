@@ -170,6 +170,7 @@ class Run {
     const events: HostEvents = {
       onUncaught: (error) => stage.fail(error),
       onHang: (reason) => stage.hang(reason),
+      captureWarning: (text) => stage.captureWarning(name, text),
       onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
     };
     const { host, env } = stage.cluster.createHost(name, events, () => engine.networkHandler);

@@ -58,6 +58,12 @@ export class Stage {
     this.end ??= { type: 'failed', error };
   }
 
+  /** After a fault, a warning is expected and belongs in the story. Before one, it may show a mistake. */
+  captureWarning(hostName: string, text: string): boolean {
+    if (this.hasFault) this.log.add(hostName, { type: 'detail', text: `warns: ${text}` });
+    return this.hasFault;
+  }
+
   hang(reason: string): void {
     this.end ??= { type: 'hung', reason };
   }
