@@ -443,6 +443,12 @@ describe('tryLock', () => {
       expect(range).not.toHaveBeenCalled();
       await expect(other.lock('jobs', { waitMs: 0 })).rejects.toMatchObject({ details: { token } });
       expect(range).toHaveBeenCalledOnce();
+      // If the queue cannot be read, the error names the caller that is ahead, and does not call it the holder.
+      range.mockReturnValueOnce({ all: () => Promise.reject(new Error('unreadable')) } as never);
+      await expect(other.lock('jobs', { waitMs: 0 })).rejects.toMatchObject({
+        message: expect.stringContaining('is ahead') as unknown,
+        details: { token: expect.any(Number) as unknown },
+      });
       aborter.abort();
       await Promise.all(waiting);
     }));

@@ -11,7 +11,7 @@ import { isTimeoutOrUnavailable } from '../leases/ttl-keys.js';
 import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
 import { WaitScope } from '../wait-scope.js';
-import { WaitQueue, tryReadWaitQueue, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
+import { WaitQueue, tryReadWaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
 import { LocalWaiters } from './local-waiters.js';
 import { permitCount, type LockMode, type ContenderMode } from './modes.js';
 import { OpenLock } from './open-lock.js';
@@ -211,8 +211,9 @@ export class Locks {
   async #enqueueAndWait(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { name, mode, value, waitMs } = request;
     const localWaiters = this.#waitersByName.get(name) ?? new LocalWaiters(name);
-    const onBlocked = (): void => {
-      if (waitMs === 0) throw lockHeldError(name, 'another caller holds it', { waitMs });
+    const onBlocked = ({ token }: Contender): void => {
+      // The details always have a token. The holder's replaces it if that can be read.
+      if (waitMs === 0) throw lockHeldError(name, `a caller with fencing token ${token} is ahead`, { waitMs, token });
       warnIfNested(name);
     };
     const awaitLock = async (position: QueuePosition): Promise<void> => {

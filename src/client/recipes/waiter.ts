@@ -30,7 +30,7 @@ export interface LockWaiterOptions {
   readonly localWaiters: LocalWaiters;
   readonly waitScope: WaitScope;
   /** Called before each wait for a blocker, which may be a waiter itself. An exception ends the attempt. */
-  onBlocked(): void;
+  onBlocked(blocker: Contender): void;
 }
 
 /** History is read backwards in growing windows, up to this many revisions each. */
@@ -87,7 +87,7 @@ export class LockWaiter {
       hasOlder = this.#confirmedRevision === undefined && (await scope.race(this.#confirmBlockers()));
       const nearest = this.#blockers.slice(-this.#permitCount);
       if (nearest[0] !== undefined && nearest.length === this.#permitCount) {
-        onBlocked();
+        onBlocked(nearest[0]);
         await this.#waitForRelease(nearest, this.#confirmedRevision ?? this.#token);
         [this.#confirmedRevision, mayUseHistory] = [undefined, true];
       } else if (this.#knowsAllBlockers) {
