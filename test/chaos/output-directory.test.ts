@@ -61,7 +61,9 @@ describe('the output directory of a run', () => {
       omittedLineCount: 0,
       connectionCount: 1,
     } as const;
-    const seen = busyEvidence({ programs: [app], faults: [fault({ programs: ['app1'] })], programChangeCount: 1_200 });
+    const faults = [fault({ programs: ['app1'] })];
+    const reachedPlan = { ...plan, faults: plan.faults.slice(0, 1) };
+    const seen = busyEvidence({ plan: reachedPlan, programs: [app], faults, programChangeCount: 1_200 });
     const directory = new ChaosOutput(join(root, 'out'), plan, () => undefined);
     expect(directory.summaryLines(seen, evaluateRun(seen))).toEqual([
       'Your test passed.',

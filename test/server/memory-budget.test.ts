@@ -38,8 +38,9 @@ function sizesOf({ memory, store, raft }: NodeConfig): number[] {
 
 describe('the memory budget', () => {
   test('gives the defaults of its parts by default', () => {
-    expect(configOf({})).toEqual(defaultNodeConfig);
-    expect(configOf({ budget: defaultNodeConfig.memory.budgetBytes / mebibyte })).toEqual(defaultNodeConfig);
+    const expected = { ...defaultNodeConfig, limits: { ...defaultNodeConfig.limits, connectionStreamsMax: 4_000 } };
+    expect(configOf({})).toEqual(expected);
+    expect(configOf({ budget: defaultNodeConfig.memory.budgetBytes / mebibyte })).toEqual(expected);
   });
 
   test.each<[Given, number[]]>([
