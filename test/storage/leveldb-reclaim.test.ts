@@ -15,6 +15,8 @@ import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 
 const valueBytes = mebibyte / 4;
+/** `until` would never give up here, because its clock is faked. */
+const removalWaitMs = 30_000;
 let directory: string;
 let store: LevelStore;
 
@@ -60,12 +62,17 @@ async function settledMiB(): Promise<number> {
   return Math.round(store.bytesOnDisk() / mebibyte);
 }
 
+/** A merge has ended once LevelDB has installed its output. The files of its inputs are removed a moment later. */
+async function untilSettledAt(expectedMiB: number): Promise<void> {
+  await expect.poll(settledMiB, { timeout: removalWaitMs }).toBe(expectedMiB);
+}
+
 test('a few large records are reclaimed by their bytes, and the records between them stay', async () => {
   const keys = keysOf(160);
   const kept = keys.filter((_, at) => at % 4 === 0);
   await fill(keys);
   await remove(keys.filter((key) => !kept.includes(key)));
-  expect(await settledMiB()).toBe(10);
+  await untilSettledAt(10);
   expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(kept);
   for (const key of kept) expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
 });
@@ -76,7 +83,7 @@ test('deletions add up over batches', async () => {
   await remove(keys.slice(0, 24));
   expect(await settledMiB()).toBe(12);
   await remove(keys.slice(24));
-  expect(await settledMiB()).toBe(0);
+  await untilSettledAt(0);
 });
 
 test('few sizes are sampled directly after a large batch of deletions', async () => {
@@ -122,7 +129,7 @@ describe('a pass', () => {
       if (when === 'before') await restart();
       const requests = recordRequests();
       await remove(keys.slice(0, 36));
-      expect(await settledMiB()).toBe(1);
+      await untilSettledAt(1);
       expect(requests()).toEqual([]);
       expect(keys.filter((key) => store.getSync(key) !== undefined)).toEqual(keys.slice(36));
     },
@@ -135,7 +142,7 @@ describe('a pass', () => {
       observed.push(store.delaysDeletions());
       vi.restoreAllMocks();
     });
-    expect(await settledMiB()).toBe(1);
+    await untilSettledAt(1);
     expect([observed, store.delaysDeletions()]).toEqual([[true], false]);
   });
 
@@ -143,7 +150,7 @@ describe('a pass', () => {
     const keys = keysOf(40);
     await write(keys.map((key) => put(key)));
     await remove(keys);
-    expect(await settledMiB()).toBe(0);
+    await untilSettledAt(0);
   });
 
   test('requests compactions once new history has outrun the merge', async () => {
@@ -155,7 +162,7 @@ describe('a pass', () => {
       // The first lookup had no effect, and the next ones reach LevelDB.
       vi.mocked(GatedDatabase.prototype.getMany).mockRestore();
     });
-    expect(await settledMiB()).toBe(1);
+    await untilSettledAt(1);
     expect(requests.mock.calls.length).toBeGreaterThan(1);
   });
 
@@ -166,7 +173,7 @@ describe('a pass', () => {
     const requests = recordRequests();
     const runCompaction = vi.spyOn(CompactionGate.prototype, 'runCompaction');
     await remove([key]);
-    expect(await settledMiB()).toBe(0);
+    await untilSettledAt(0);
     expect(requests()).toEqual([[key, key]]);
     // The other call is the flush.
     expect(runCompaction).toHaveBeenCalledTimes(2);
@@ -174,13 +181,13 @@ describe('a pass', () => {
 
   test('requests compactions if a lookup fails', async () => {
     await removeWithLookups(() => Promise.reject(new Error('IO error')));
-    expect(await settledMiB()).toBe(1);
+    await untilSettledAt(1);
   });
 
   test('stops merging when the disk becomes low', async () => {
     let lookupCount = 0;
     await removeWithLookups(() => (lookupCount++, store.reclaimSpace(mebibyte)));
-    expect(await settledMiB()).toBe(1);
+    await untilSettledAt(1);
     expect(lookupCount).toBe(1);
   });
 });
@@ -191,7 +198,7 @@ test('a low disk reclaims less than is otherwise worth a compaction', async () =
   await remove(keys.slice(4));
   expect(await settledMiB()).toBe(4);
   store.reclaimSpace(10 * mebibyte);
-  expect(await settledMiB()).toBe(1);
+  await untilSettledAt(1);
 });
 
 test('a low disk reclaims what was deleted before a restart, unless that could fill it', async () => {
@@ -202,7 +209,7 @@ test('a low disk reclaims what was deleted before a restart, unless that could f
   store.reclaimSpace(mebibyte);
   expect(await settledMiB()).toBe(4);
   store.reclaimSpace(100 * mebibyte);
-  expect(await settledMiB()).toBe(0);
+  await untilSettledAt(0);
 });
 
 test('keys with a long common prefix are compacted in slices', async () => {
