@@ -13,10 +13,9 @@ import type { Database } from '../../src/storage/leveldb/database.js';
 import { GatedDatabase } from '../../src/storage/leveldb/gated-database.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
+import { until } from '../waiting.js';
 
 const valueBytes = mebibyte / 4;
-/** `until` would never give up here, because its clock is faked. */
-const removalWaitMs = 30_000;
 let directory: string;
 let store: LevelStore;
 
@@ -64,7 +63,11 @@ async function settledMiB(): Promise<number> {
 
 /** A merge has ended once LevelDB has installed its output. The files of its inputs are removed a moment later. */
 async function untilSettledAt(expectedMiB: number): Promise<void> {
-  await expect.poll(settledMiB, { timeout: removalWaitMs }).toBe(expectedMiB);
+  await store.reclaimer.waitForIdle();
+  // The wait needs the real clock to give up.
+  vi.useRealTimers();
+  await until(async () => (await settledMiB()) === expectedMiB, `a size of ${expectedMiB} MiB`, settledMiB);
+  vi.useFakeTimers({ toFake: ['performance'] });
 }
 
 test('a few large records are reclaimed by their bytes, and the records between them stay', async () => {
