@@ -28,7 +28,7 @@ code_of() {
 # pages_of STAGE: the pages that the stage reads. test/e2e/release-results.test.ts compares this list with the tests.
 pages_of() {
   case $1 in
-    full) echo docs/operations/offsite.md ;;
+    full) printf '%s\n' docs/operations/offsite.md docs/guides/recipes.md ;;
     compose) echo docs/operations/containers.md ;;
     systemd) printf '%s\n' docs/operations/{deploy,membership,offsite}.md ;;
     kubernetes) echo docs/operations/kubernetes.md ;;

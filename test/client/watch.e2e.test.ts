@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
+import { testCluster } from '../../src/sim/index.js';
 import { errorOf } from '../errors.js';
 import { withCluster } from '../sim/test-cluster-fixture.js';
 import { survivorsOf } from '../survivors.js';
@@ -148,16 +149,17 @@ test('an unread watch blocks no other call and misses nothing', () =>
     expect(reported(await through(idle, 30))).toEqual(reported(batches));
   }));
 
-test('watches beyond the 1,000 of a connection wait until others are closed', () =>
-  withCluster(async (kv, cluster) => {
-    const watches = Array.from({ length: 3_001 }, (_, at) => kv.watch({ key: String(at) }));
-    const liveCount = (): number => watches.filter(({ status }) => status.state === 'live').length;
-    await cluster.waitFor(() => liveCount() === 3_000);
-    await cluster.advance(5_000);
-    expect(liveCount()).toBe(3_000);
-    watches.find(({ status }) => status.state === 'live')?.close();
-    await cluster.waitFor(() => liveCount() === 3_000);
-  }));
+test('watches beyond the 4,000 of a connection wait until others are closed', async () => {
+  await using cluster = await testCluster({ nodes: 2, seed: 1 });
+  const kv = cluster.client();
+  const watches = Array.from({ length: 8_001 }, (_, at) => kv.watch({ key: String(at) }));
+  const liveCount = (): number => watches.filter(({ status }) => status.state === 'live').length;
+  await cluster.advance(2_000);
+  expect(liveCount()).toBe(8_000);
+  watches.find(({ status }) => status.state === 'live')?.close();
+  await cluster.advance(1_500);
+  expect(liveCount()).toBe(8_000);
+});
 
 describe('a watch goes on', () => {
   test('from its position however long it is unread, and blocks no other call', () =>

@@ -174,7 +174,7 @@ test('reloading an invalid cluster file changes nothing and logs the reason', as
   cluster.seats.pop();
   cluster.write({ limits: { streamsMax: 7 } });
   await cluster.reload(runningNode, 'settingsNeedRestart');
-  expect(runningNode.command?.stderr()).toContain('"settings":["limits.streamsMax"]');
+  expect(runningNode.command?.stderr()).toContain('"settings":["limits.connectionStreamsMax","limits.streamsMax"]');
   cluster.write({ name: 'shop', tls: {} });
   await cluster.reload(runningNode, 'settingsNeedRestart');
   expect(runningNode.command?.stderr()).toContain('"settings":["name","tls"]');
