@@ -50,7 +50,8 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
 
   function runImport(...more: string[]) {
     const tls = ['--etcd-ca', files.ca, '--etcd-cert', files.cert, '--etcd-key', files.key];
-    const to = ['--endpoints', target.endpoints.join(), '--timeout', `${waitTimeoutMs}ms`];
+    const endpoints = more.includes('--endpoints') ? [] : ['--endpoints', target.endpoints.join()];
+    const to = [...endpoints, '--timeout', `${waitTimeoutMs}ms`];
     return runCommand(['import', '--from-etcd', `${unused},${endpoint}`, ...tls, ...to, ...more]);
   }
 
