@@ -13,7 +13,7 @@ const cases = [
   ['completi', 'completion'],
   ['completion z', 'completion zsh'],
   ['lease gr', 'lease grant'],
-  ['access user li', 'access user list'],
+  ['access user lis', 'access user list'],
   ['member address --endp', 'member address --endpoints'],
   ['put key value --if-ab', 'put key value --if-absent'],
   ['start --log-level wa', 'start --log-level warn'],
