@@ -129,6 +129,7 @@ const table: readonly (readonly [string, string, readonly User[], number])[] = [
   ['POST /v1/kit/tasks/{id}/send', 'POST /kit/tasks/1/send?prefix=a/work/ {"name":"a"}', editors, 200],
   ['POST /v1/kit/tasks/{id}/cancel', 'POST /kit/tasks/1/cancel?prefix=a/work/', editors, 200],
   ['GET /v1/status', 'GET /status', users, 200],
+  ['GET /v1/usage', 'GET /usage', ['admin'], 200],
   ['GET /v1/whoami', 'GET /whoami', users, 200],
   ['GET /v1/openapi.json', 'GET /openapi.json', users, 200],
   ['GET /v1/access', 'GET /access', ['admin'], 200],
