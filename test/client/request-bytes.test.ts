@@ -1,0 +1,55 @@
+// Small values of requests share blocks of memory. The application must never receive a view of such a block.
+
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { toRequestBytes } from '../../src/base/request-bytes.js';
+import { log, task } from '../../src/kit/index.js';
+import { testCluster } from '../../src/sim/index.js';
+
+test('request bytes stay as they were written, at every size and across blocks', () => {
+  const written = [];
+  for (let length = 0; length < 4_400; length += 37) {
+    for (const text of ['', 'a', 'é€😀', '€'.repeat(length)]) {
+      const tail = new Uint8Array(length % 3 === 0 ? 0 : length).fill(length);
+      written.push({ bytes: toRequestBytes(text, tail), expected: Buffer.concat([Buffer.from(text), tail]) });
+      tail.fill(0);
+    }
+  }
+  expect(written.filter(({ bytes, expected }) => !expected.equals(bytes))).toEqual([]);
+});
+
+test('the application receives no bytes that share memory with requests', async () => {
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  const kv = cluster.client();
+  const secret = 'the value of another request';
+  const receivers = new Set<string>();
+  const exposed: string[] = [];
+  const receive = (where: string, bytes: Uint8Array) => {
+    receivers.add(where);
+    toRequestBytes(secret);
+    if (Buffer.from(bytes.buffer).includes(secret)) exposed.push(where);
+    return new TextDecoder().decode(bytes);
+  };
+  const codec = (where: string) => ({
+    encode: (text: string) => text,
+    decode: (bytes: Uint8Array) => receive(where, bytes),
+  });
+  const spec = (where: string) => ({ schema: z.string(), codec: codec(where) });
+
+  await kv.collection('notes/', z.string(), { codec: codec('collection') }).put('a', 'text');
+  await kv.transact(async (tx) => {
+    tx.put('pending', 'text');
+    receive('pending write', (await tx.get('pending'))!.value);
+  });
+  const events = log(kv, 'events/', { Noted: spec('event') });
+  await events.append('a', [{ type: 'Noted', data: 'text' }], { expected: 0 });
+  const jobs = task(kv, 'jobs/', { input: spec('input'), output: spec('output') });
+  jobs.work(async (_input, { step }) => {
+    receive('step', await step('read', { run: () => new TextEncoder().encode('text') }));
+    return 'text';
+  });
+  await (await jobs.start('text')).result();
+
+  expect([...receivers].sort()).toEqual(['collection', 'event', 'input', 'output', 'pending write', 'step']);
+  expect(exposed).toEqual([]);
+});
