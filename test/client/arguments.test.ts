@@ -451,6 +451,23 @@ test('the options of a get are read once, also if they are inherited, and a gett
   );
 });
 
+test.for<[string, (fields: object) => object]>([
+  ['inherits them', (fields) => Object.create(fields) as object],
+  ['hides them', (fields) => Object.defineProperties({}, hidden(fields))],
+  ['is a proxy that does not list them', (fields) => new Proxy({}, { get: (_, name) => Reflect.get(fields, name) })],
+])('options and steps keep their fields if the object %s', async ([, wrap]) => {
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  const kv = cluster.client();
+  await kv.batch([wrap({ put: 'k', value: 'v' }) as never]);
+  await expect(kv.put('k', 'w', wrap({ ifAbsent: true }))).rejects.toMatchObject({ code: 'CONFLICT' });
+  await expect(kv.batch([wrap({ delete: 'k', by: 1 }) as never])).rejects.toThrow('has a by');
+  expect((await kv.get('k'))?.text()).toBe('v');
+});
+
+function hidden(fields: object): PropertyDescriptorMap {
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, { value: value as unknown }]));
+}
+
 test('bytes of every realm and kind are stored as they are at the call', async () => {
   await using cluster = await testCluster({ nodes: 1, seed: 1 });
   const kv = cluster.client();
