@@ -9,6 +9,8 @@ export interface CallSite {
   readonly isThroughKit: boolean;
 }
 
+type Frame = Pick<NodeJS.CallSite, 'getFileName' | 'getLineNumber'>;
+
 const framesMax = 30;
 const linesMax = 3;
 const packageUrl = new URL('../../../', import.meta.url);
@@ -23,31 +25,39 @@ function toPath(url: URL): string {
 export function captureCallSite(isForStory: boolean): CallSite | undefined {
   const { stackTraceLimit } = Error;
   const prepareStackTrace: unknown = Reflect.get(Error, 'prepareStackTrace');
-  const holder: { stack?: string } = {};
+  const holder: { stack?: string | Frame[] } = {};
   Error.stackTraceLimit = framesMax;
-  if (!isForStory) Error.prepareStackTrace = formatFrames;
+  if (!isForStory) Error.prepareStackTrace = (_error, frames) => frames;
   try {
     Error.captureStackTrace(holder, captureCallSite);
-    return parseStack(holder.stack);
+    const { stack } = holder;
+    return Array.isArray(stack) ? findUserLines(stack) : parseStack(stack);
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
     Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
   }
 }
 
-function formatFrames(_error: Error, frames: NodeJS.CallSite[]): string {
-  return frames.map((frame) => `    at ${frame.getFileName() ?? 'node:'}:${frame.getLineNumber()}:0`).join('\n');
+export function parseStack(stack: unknown): CallSite | undefined {
+  const frames = String(stack)
+    .split('\n')
+    .map((text): Frame => {
+      const [, file = null, line] = /^\s+at (?:async )?(?:[^(]* \()?(.+):(\d+):\d+\)?$/.exec(text) ?? [];
+      return { getFileName: () => file, getLineNumber: () => Number(line) };
+    });
+  return findUserLines(frames);
 }
 
-export function parseStack(stack: unknown): CallSite | undefined {
+/** Reads the line numbers of the user's frames only, because V8 computes each on demand. */
+function findUserLines(frames: readonly Frame[]): CallSite | undefined {
   const lines: string[] = [];
   let isThroughKit = false;
-  for (const text of String(stack).split('\n')) {
-    const location = /^\s+at (?:async )?(?:[^(]* \()?(.+:\d+):\d+\)?$/.exec(text)?.[1]?.replaceAll('\\', '/');
-    if (location === undefined || location.startsWith('node:') || location.includes('<anonymous>')) continue;
-    const directory = packageDirectories.find((candidate) => location.startsWith(candidate));
-    if (directory !== undefined) isThroughKit ||= lines.length === 0 && location.startsWith('kit/', directory.length);
-    else if (!location.includes('/node_modules/')) lines.push(location);
+  for (const frame of frames) {
+    const file = (frame.getFileName() ?? '').replaceAll('\\', '/');
+    if (file === '' || file.startsWith('node:') || file.includes('<anonymous>')) continue;
+    const directory = packageDirectories.find((candidate) => file.startsWith(candidate));
+    if (directory !== undefined) isThroughKit ||= lines.length === 0 && file.startsWith('kit/', directory.length);
+    else if (!file.includes('/node_modules/')) lines.push(`${file}:${frame.getLineNumber()}`);
     if (lines.length === linesMax) break;
   }
   return lines.length === 0 ? undefined : { lines, isThroughKit };
