@@ -2,6 +2,7 @@
 // The servers listen on loopback and sync before each response. The packages are installed on first use.
 
 import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { chownSync, existsSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,13 +13,32 @@ import { until } from '../test/waiting.js';
 import { countdown, inFlight, payload, repeat, type KitLoad } from './kit-loads.js';
 import { load, programOf, start } from './node-clients.js';
 
-const packages = ['pg-boss@10.4.2', '@dbos-inc/dbos-sdk@5.3.0', 'bullmq@6.9.0', 'ioredis@5'];
-const loadPeer = <T>(name: string): Promise<T> => load<T>(name, join(tmpdir(), 'kvorum-queue-peers'), packages);
+const packages = ['pg-boss@12.40.0', '@dbos-inc/dbos-sdk@5.3.0', 'pg@8', 'bullmq@6.9.0', 'ioredis@5'];
+/** Other versions get another directory, because an installed package is not installed again. */
+const peersDirectory = join(tmpdir(), `kvorum-queue-peers-${hash('sha256', packages.join()).slice(0, 8)}`);
+const loadPeer = <T>(name: string): Promise<T> => load<T>(name, peersDirectory, packages);
 const poolSize = 20;
 
 interface Postgres {
-  readonly url: string;
-  readonly processes: () => NodeProcess[];
+  readonly port: number;
+  readonly pid: number;
+}
+
+/** A queue's tables change all the time, so they are vacuumed often. JIT compilation only delays such short queries. */
+const postgresSettings = ['--shared_buffers=512MB', '--autovacuum_naptime=2', '--jit=off', '--max_connections=200'];
+
+export const postgresUrl = (port: number): string => `postgresql://bench@127.0.0.1:${port}/postgres`;
+
+export const loadPgBoss = async (): Promise<BossClass> => (await loadPeer<{ PgBoss: BossClass }>('pg-boss')).PgBoss;
+export const loadDbos = async (): Promise<Dbos> => (await loadPeer<{ DBOS: Dbos }>('@dbos-inc/dbos-sdk')).DBOS;
+export const loadPgPool = async (): Promise<PoolClass> =>
+  (await loadPeer<{ default: { Pool: PoolClass } }>('pg')).default.Pool;
+
+/** PostgreSQL serves each connection in a child process. */
+export function withChildren(pid: number): NodeProcess[] {
+  const path = `/proc/${pid}/task/${pid}/children`;
+  const children = existsSync(path) ? readFileSync(path, 'utf8').split(' ').filter(Boolean) : [];
+  return [`${pid}`, ...children].map((id) => ({ id, pid: Number(id) }));
 }
 
 /** Debian keeps the server's programs off PATH. */
@@ -34,31 +54,32 @@ export async function startPostgres(): Promise<Postgres> {
   const user = process.getuid?.() === 0 ? { uid: 65_534, gid: 65_534 } : undefined;
   if (user !== undefined) chownSync(directory, user.uid, user.gid);
   const options = { cwd: directory, ...user };
-  execFileSync(postgresProgram('initdb'), ['-D', 'data', '-U', 'bench', '-A', 'trust', '--no-sync'], options);
-  const [port] = await findFreePorts(1);
+  execFileSync(
+    postgresProgram('initdb'),
+    ['-D', 'data', '-U', 'bench', '-A', 'trust', '--locale=C', '-E', 'UTF8', '--no-sync'],
+    options,
+  );
+  const [port = 0] = await findFreePorts(1);
   const address = ['-h', '127.0.0.1', '-p', `${port}`];
-  const { pid = 0 } = start(postgresProgram('postgres'), ['-D', 'data', ...address, '-k', ''], options);
+  const { pid = 0 } = start(
+    postgresProgram('postgres'),
+    ['-D', 'data', ...address, '-k', '', ...postgresSettings],
+    options,
+  );
   await until(() => execFileSync(postgresProgram('pg_isready'), address), 'PostgreSQL to listen');
-  const children = (): string[] => {
-    const path = `/proc/${pid}/task/${pid}/children`;
-    return existsSync(path) ? readFileSync(path, 'utf8').split(' ').filter(Boolean) : [];
-  };
-  return {
-    url: `postgresql://bench@127.0.0.1:${port}/postgres`,
-    processes: () => [`${pid}`, ...children()].map((id) => ({ id, pid: Number(id) })),
-  };
+  return { port, pid };
 }
 
 /** Single jobs. It calls `fetch` and `complete` itself, because `work` would sleep between polls. */
-export async function pgBossLoad({ url, processes }: Postgres): Promise<KitLoad> {
-  const { default: PgBoss } = await loadPeer<{ default: new (options: object) => Boss }>('pg-boss');
-  const boss = new PgBoss({ connectionString: url, max: poolSize });
+export async function pgBossLoad({ port, pid }: Postgres): Promise<KitLoad> {
+  const PgBoss = await loadPgBoss();
+  const boss = new PgBoss({ connectionString: postgresUrl(port), max: poolSize });
   await boss.start();
   onCleanup(() => boss.stop({ graceful: false }));
   let [queues, queue] = [0, ''];
   return {
     name: 'pg-boss job',
-    processes,
+    processes: () => withChildren(pid),
     prepare: () => boss.createQueue((queue = `bench${queues++}`)),
     async run(count) {
       await repeat(count, () => boss.send(queue, payload));
@@ -72,21 +93,21 @@ export async function pgBossLoad({ url, processes }: Postgres): Promise<KitLoad>
 }
 
 /** Workflows of three steps that run directly in this process, which is cheaper than a DBOS queue. */
-export async function dbosLoad({ url, processes }: Postgres): Promise<KitLoad> {
-  const { DBOS } = await loadPeer<{ DBOS: Dbos }>('@dbos-inc/dbos-sdk');
+export async function dbosLoad({ port, pid }: Postgres): Promise<KitLoad> {
+  const DBOS = await loadDbos();
   const steps = async (): Promise<void> => {
     for (const name of 'abc') await DBOS.runStep(() => Promise.resolve(1), { name });
   };
   const saga = DBOS.registerWorkflow(steps, { name: 'saga' });
   DBOS.setConfig({
     name: 'bench',
-    systemDatabaseUrl: url,
+    systemDatabaseUrl: postgresUrl(port),
     systemDatabasePoolSize: poolSize,
     logLevel: 'error',
   });
   await DBOS.launch();
   onCleanup(() => DBOS.shutdown());
-  return { name: 'DBOS saga', processes, run: (count) => repeat(count, () => saga(payload)) };
+  return { name: 'DBOS saga', processes: () => withChildren(pid), run: (count) => repeat(count, () => saga(payload)) };
 }
 
 export async function startRedis(): Promise<{ port: number; pid: number }> {
@@ -125,20 +146,30 @@ export async function bullMqLoad(): Promise<KitLoad> {
   };
 }
 
-interface Boss {
-  start(): Promise<unknown>;
+type BossClass = new (options: object) => Boss;
+type PoolClass = new (options: object) => { query(sql: string): Promise<{ rows: Record<string, unknown>[] }> };
+
+export interface Boss {
+  start(): Promise<Boss>;
   stop(options: object): Promise<void>;
-  createQueue(name: string): Promise<void>;
+  createQueue(name: string, options?: object): Promise<void>;
+  work(queue: string, options: object, handler: (jobs: { data: unknown }[]) => Promise<void>): Promise<string>;
+  offWork(queue: string): Promise<void>;
+  notifyWorker(id: string): void;
   send(queue: string, data: object): Promise<unknown>;
   fetch(queue: string): Promise<{ id: string }[]>;
   complete(queue: string, id: string): Promise<void>;
 }
 
+type Workflow = (input: object) => Promise<void>;
+
 interface Dbos {
   setConfig(config: object): void;
   launch(): Promise<void>;
   shutdown(): Promise<void>;
-  registerWorkflow(fn: () => Promise<void>, config: object): (input: object) => Promise<void>;
+  registerWorkflow(fn: Workflow, config: object): Workflow;
+  registerQueue(name: string, options: object): Promise<unknown>;
+  startWorkflow(workflow: Workflow, options: object): (input: object) => Promise<unknown>;
   runStep(fn: () => Promise<number>, config: object): Promise<number>;
 }
 

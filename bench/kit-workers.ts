@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import { cleanUpAll, onCleanup, startCluster } from '../test/e2e/processes.js';
 import { median } from './kit-loads.js';
-import { startRedis } from './kit-peers.js';
+import { startPostgres, startRedis } from './kit-peers.js';
 import type { WorkersRun, WorkersStats } from './kit-workers-client.js';
 import { recordFigure } from './report/record.js';
 
@@ -21,7 +21,8 @@ const columns: readonly (readonly [title: string, field: keyof WorkersStats, dig
 ];
 
 async function startServer(system: System): Promise<{ port: number; pid: number }> {
-  if (system === 'BullMQ') return startRedis();
+  if (system === 'bullmq') return startRedis();
+  if (system !== 'kvorum') return startPostgres();
   const { cluster } = await startCluster({}, 1);
   return { port: Number(cluster.endpoints[0]?.split(':').at(-1)), pid: cluster.pid(cluster.nodes[0]?.id ?? '') ?? 0 };
 }
@@ -40,29 +41,40 @@ async function measure(system: System, workers: number, phaseMs: number): Promis
 
 export async function compareWorkerCounts(
   counts: readonly number[],
-  systems: readonly System[],
+  peers: readonly System[],
   rounds: number,
   phaseMs: number,
 ): Promise<void> {
   const rows = [['', 'workers', ...columns.map(([title]) => title), 'flow of kvorum / this']];
   for (const workers of counts) {
-    const runs: Record<System, WorkersStats[]> = { kvorum: [], BullMQ: [] };
+    // DBOS has one worker in a process.
+    const systems = ['kvorum' as const, ...peers.filter((peer) => peer !== 'dbos' || workers === 1)];
+    const results = systems.map((system) => ({ system, runs: [] as WorkersStats[] }));
     for (let round = 0; round < rounds; round++)
-      for (const system of systems) runs[system].push(await measure(system, workers, phaseMs));
-    for (const [title, field] of columns) {
-      const samples = systems.map((system) => runs[system].map((run) => run[field]));
-      recordFigure(`workers ${workers}: ${title}`, samples);
-    }
-    for (const system of systems) {
-      const figures = columns.map(([, field, digits]) => median(runs[system].map((run) => run[field])).toFixed(digits));
-      const ratios = runs[system].map((run, at) => (runs.kvorum[at]?.flowPerSecond ?? NaN) / run.flowPerSecond);
-      rows.push([
-        system,
-        `${workers}`,
-        ...figures,
-        system === 'kvorum' ? '' : ratios.map((ratio) => ratio.toFixed(2)).join(' '),
-      ]);
+      for (const { system, runs } of results) runs.push(await measure(system, workers, phaseMs));
+    const ownRuns = results[0]?.runs ?? [];
+    for (const { system, runs } of results) {
+      const isPeer = system !== 'kvorum';
+      const figures = columns.map(([title, field, digits]) => {
+        const samples = [ownRuns, runs].map((ofSystem) => ofSystem.map((run) => run[field]));
+        return {
+          title,
+          samples,
+          text: formatMedian(
+            runs.map((run) => run[field]),
+            digits,
+          ),
+        };
+      });
+      if (isPeer)
+        for (const { title, samples } of figures) recordFigure(`${system}, workers ${workers}: ${title}`, samples);
+      const ratios = runs.map((run, at) => ((ownRuns[at]?.flowPerSecond ?? NaN) / run.flowPerSecond).toFixed(2));
+      rows.push([system, `${workers}`, ...figures.map(({ text }) => text), isPeer ? ratios.join(' ') : '']);
     }
   }
   console.log(alignColumns(rows, [1, 2, 3, 4, 5, 6, 7]).join('\n'));
+}
+
+function formatMedian(values: readonly number[], digits: number): string {
+  return values.every(Number.isFinite) ? median(values).toFixed(digits) : '-';
 }

@@ -1,7 +1,7 @@
 // npm run bench:run -- kit: the cost of events, tasks and sagas, with 256 bytes each and 64 in flight.
 //
 //   npm run bench:run -- kit [--count 5000] [--rounds 3] [--beside pg-boss,dbos,bullmq]
-//   npm run bench:run -- kit --workers 1,16 [--seconds 5] [--rounds 3] [--beside bullmq]
+//   npm run bench:run -- kit --workers 1,16 [--seconds 5] [--rounds 3] [--beside bullmq,pg-boss,pg-boss-batches,dbos]
 //   npm run bench:run -- kit --long 1000000 [--block 100000]
 //
 // It reports the median rate and CPU time (three nodes and this process) of each load, also in units of one
@@ -11,8 +11,10 @@
 //
 // --workers runs empty tasks of 100 bytes on one node, with each number of workers and 64 slots in all. In the flow, a
 // producer keeps 256 tasks unfinished; the CPU times are per task of that phase. The drain works off a backlog. The
-// pick-up is the median time from a start to its handler, at ten tasks a second. Each phase takes --seconds. The node
-// and Redis both sync before they respond, and keep ended tasks.
+// pick-up is the median time from a start to its handler, at ten tasks a second. Each phase takes --seconds. All servers
+// sync before they respond, and keep ended tasks. pg-boss runs each handler in a transaction, as kvorum does. With
+// pg-boss-batches, up to 32 handlers share one, and fail together. DBOS runs only with one worker, and has no drain.
+// kit-workers-queues.ts has their settings.
 //
 // --long runs that many tasks through one queue while ended ones are swept. After each block it reports the
 // rate, the CPU time per task, the records that are not swept yet and the disk use of one node. At the end it
@@ -31,6 +33,7 @@ import { TaskQueueClient } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, kvorumLoads, median, Payload, payload, repeat, type KitLoad } from './kit-loads.js';
 import { bullMqLoad, dbosLoad, pgBossLoad, startPostgres } from './kit-peers.js';
+import type { QueueSystem } from './kit-workers-queues.js';
 import { compareWorkerCounts } from './kit-workers.js';
 
 const { values } = parseArgs({
@@ -46,13 +49,14 @@ const { values } = parseArgs({
 });
 const size = integerParser(1, 100_000_000);
 const [loadSize, rounds, block] = [size(values.count), size(values.rounds), size(values.block)];
+const peerNames = ['pg-boss', 'dbos', 'bullmq', ...(values.workers === undefined ? [] : ['pg-boss-batches'])];
 const peers = values.beside.split(',').filter(Boolean);
-if (peers.some((name) => !['pg-boss', 'dbos', 'bullmq'].includes(name))) {
-  console.error(`--beside takes pg-boss, dbos and bullmq, separated by commas, not ${values.beside}`);
+if (peers.some((name) => !peerNames.includes(name))) {
+  console.error(`--beside takes ${peerNames.join(', ')}, separated by commas, not ${values.beside}`);
   process.exit(2);
 }
-if (values.workers !== undefined && (values.long !== undefined || peers.some((name) => name !== 'bullmq'))) {
-  console.error('--workers cannot be combined with --long, and runs only beside bullmq');
+if (values.workers !== undefined && values.long !== undefined) {
+  console.error('--workers cannot be combined with --long');
   process.exit(2);
 }
 
@@ -184,9 +188,8 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 }
 try {
   const counts = values.workers?.split(',').map((text) => integerParser(1, 1_000)(text));
-  const systems = peers.length > 0 ? (['kvorum', 'BullMQ'] as const) : (['kvorum'] as const);
   if (counts === undefined) await runOnThreeNodes();
-  else await compareWorkerCounts(counts, systems, rounds, 1_000 * size(values.seconds));
+  else await compareWorkerCounts(counts, peers as QueueSystem[], rounds, 1_000 * size(values.seconds));
 } finally {
   await cleanUpAll();
 }
