@@ -70,7 +70,11 @@ function renderChanges(history: KeyHistory, evidence: ChaosEvidence): { rows: Ro
 
 function takeWithinLimit(rows: readonly Row[]): Row[] {
   let length = 0;
-  return rows.filter(({ cells }) => (length += cells.length) <= changesHtmlLengthMax / 2);
+  for (const [at, { cells }] of rows.entries()) {
+    length += cells.length;
+    if (length > changesHtmlLengthMax / 2) return rows.slice(0, at);
+  }
+  return [...rows];
 }
 
 /**

@@ -151,7 +151,8 @@ export class SharedLeases {
     const ttlMs = bucket.leaseTtlMs;
     const grantedId = this.#requestLease(ttlMs, untilMs).then(({ id, holdsTtlKeys }) => {
       if (!holdsTtlKeys) lease.levelCheckAtMs = now.nowMs + levelRecheckMs;
-      return (lease.id = id);
+      lease.id = id;
+      return id;
     });
     const lease: SharedLease = {
       bucket,

@@ -171,7 +171,9 @@ export class Recipes {
         engine: this.#engine,
         keys,
         grantLease: () => this.#grantLease(ttlMs),
-        onRetired: () => void (this.#dispatchersByQueue.get(id) === dispatcher && this.#dispatchersByQueue.delete(id)),
+        onRetired: () => {
+          if (this.#dispatchersByQueue.get(id) === dispatcher) this.#dispatchersByQueue.delete(id);
+        },
       });
     this.#dispatchersByQueue.set(id, dispatcher);
     return dispatcher;

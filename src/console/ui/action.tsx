@@ -80,7 +80,9 @@ function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
   const [typed, setTyped] = useState('');
   const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
   const [wasUncertain, setWasUncertain] = useState(false);
-  const close = (): void => void (pendingAction.value === action && (pendingAction.value = undefined));
+  const close = (): void => {
+    if (pendingAction.value === action) pendingAction.value = undefined;
+  };
   const confirm = async (): Promise<void> => {
     setState('sending');
     try {

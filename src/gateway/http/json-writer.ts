@@ -146,7 +146,8 @@ class JsonWriter implements JsonOutput {
       buffer = larger;
     }
     this.usedBytes += buffer.write(text, this.usedBytes);
-    return (this.buffer = buffer);
+    this.buffer = buffer;
+    return buffer;
   }
 }
 

@@ -257,10 +257,13 @@ export class Claim {
       success: [{ put: layout.recordPrefix + id, value: encodeStoredRecord(this.record, this.#payload) }],
       failsIfCancelled: false,
     });
-    const wrapping = written.then(() => void (this.#inputEnvelopeWrite = undefined));
+    const wrapping = written.then(() => {
+      this.#inputEnvelopeWrite = undefined;
+    });
     // The next write reports the failure.
     wrapping.catch(() => undefined);
-    return (this.#inputEnvelopeWrite = wrapping);
+    this.#inputEnvelopeWrite = wrapping;
+    return wrapping;
   }
 
   /** Whether the cluster is out of reach now. */
@@ -332,10 +335,11 @@ export class Claim {
           )
         : this.#commit({ ...move, failsIfCancelled: !isUndoing });
     // After a lost response, the repeated commit finds that its first attempt has ended the claim.
-    return (this.isSuspended = await committed.catch((cause: unknown) => {
+    this.isSuspended = await committed.catch((cause: unknown) => {
       if (this.isLost) return true;
       throw cause;
-    }));
+    });
+    return this.isSuspended;
   }
 
   /** Commits steps that leave the task in its state. They must be safe to repeat. */

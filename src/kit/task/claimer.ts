@@ -70,7 +70,10 @@ export class Claimer {
   async claimNext(): Promise<number | undefined> {
     const { slots, limiter, readyQueue } = this.#host;
     readyQueue.updateWatch(limiter.isLimited);
-    if (slots.freeSlotCount <= 0 || !readyQueue.isWatching) return (this.#permitWait = undefined);
+    if (slots.freeSlotCount <= 0 || !readyQueue.isWatching) {
+      this.#permitWait = undefined;
+      return undefined;
+    }
     if (limiter.isLimited) return this.#claimWithinLimits();
     if (!this.deferredTasks.isEmpty) await this.#claimDeferred();
     const waitMs = slots.freeSlotCount > 0 ? await this.#claimWithoutLimits() : undefined;
@@ -131,7 +134,9 @@ export class Claimer {
     if (readyQueue.needsRead()) await readyQueue.read();
     const batch = readyQueue.peek(Math.min(this.#batchSizeMax, permit.taskCount), (task) => !this.#passesOver(task));
     if (batch.length > 0) return this.#claimReady(batch, permit);
-    return readyQueue.needsRead() ? 0 : (this.#permitWait = undefined);
+    if (readyQueue.needsRead()) return 0;
+    this.#permitWait = undefined;
+    return undefined;
   }
 
   #permitDelayMs({ gateChangeCount, gateVersion }: ClaimPermit): number {
@@ -231,18 +236,19 @@ export class Claimer {
         return [];
       }
       this.#tasksPerClaimMax = Math.min(tasksPerTransactionMax, this.#tasksPerClaimMax + 1);
-      const lost = batch.filter((entry, at) => {
+      const lost: ClaimableTask[] = [];
+      for (const [at, entry] of batch.entries()) {
         const [outcome, behind = []] = [results[at]?.transaction, queuedBehind[at]];
         const hasMoved = outcome?.succeeded === true || wasQueuedBehindOrderingKey(outcome);
         // If one of the tasks behind it had left, the entry itself may still be in its partition.
         if (hasMoved || behind.length === 0) for (const gone of [entry, ...behind]) readyQueue.remove(gone.key);
-        if (outcome?.succeeded !== true) return !hasMoved;
+        if (!hasMoved) lost.push(entry);
+        if (outcome?.succeeded !== true) continue;
         const claimed = toClaimedTask(queue, entry.queueEntry, outcome.results, revision);
         const isCancelled =
           claimed.isCancelled || (this.#cancelRevisionsById?.get(entry.queueEntry.id) ?? 0) > revision;
         this.#host.onClaimed({ ...claimed, isCancelled, countedAtMs, isRunningLimited }, isAlone);
-        return false;
-      });
+      }
       const claimedCount = results.filter(({ transaction }) => transaction?.succeeded === true).length;
       if (permit !== undefined && claimedCount < batch.length)
         await limiter.refundUnusedStarts(permit, claimedCount, revision);

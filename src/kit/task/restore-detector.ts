@@ -38,10 +38,14 @@ export class RestoreDetector {
     this.#watchController = isActive ? new AbortController() : undefined;
     if (this.#watchController === undefined) return;
     const { kv, layout } = this.#host.queue;
-    let startCount = 0;
+    let hasStarted = false;
     const wanted = {
       prefixes: [layout.ready, layout.delayed, layout.running],
-      onStart: () => void (startCount++ > 0 && this.#onDetected()),
+      onStart: () => {
+        // A restarted watch may have missed a restore.
+        if (hasStarted) this.#onDetected();
+        hasStarted = true;
+      },
       onEvent: (event: WatchEvent) => this.#onEvent(event),
     };
     watchKeys(kv, wanted, this.#watchController.signal).catch(this.#host.fail);

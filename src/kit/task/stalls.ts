@@ -30,7 +30,8 @@ export class StallDetector {
   #recordTick(): number {
     const nowMs = this.#clock.nowMs();
     if (nowMs - this.#lastTickAtMs > this.#ttlMs / 2) this.#lastStallAtMs = nowMs;
-    return (this.#lastTickAtMs = nowMs);
+    this.#lastTickAtMs = nowMs;
+    return nowMs;
   }
 
   #scheduleTick(): () => void {
