@@ -15,7 +15,7 @@ import { z } from 'zod';
 import { integerParser } from '../src/cli/terminal/options.js';
 import type { Kvorum, PutStep } from '../src/client/index.js';
 import { task, type Task } from '../src/kit/index.js';
-import { TaskKeys, parseTimedKey } from '../src/kit/task/layout.js';
+import { TaskKeys, parseTimedKey } from '../src/kit/task/stored/layout.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, repeat, untilCommitted } from './kit-loads.js';
 

@@ -28,7 +28,7 @@ import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { Kvorum } from '../src/client/index.js';
 import { createValueSerializer, schemalessSerializer } from '../src/kit/common/values.js';
-import { parseRetryOptions } from '../src/kit/task/settings.js';
+import { parseRetryOptions } from '../src/kit/task/queue/settings.js';
 import { TaskQueueClient } from '../src/kit/task/task.js';
 import { cleanUpAll, startCluster } from '../test/e2e/processes.js';
 import { countdown, inFlight, kvorumLoads, median, Payload, payload, repeat, type KitLoad } from './kit-loads.js';

@@ -40,7 +40,7 @@ export type {
   Service,
   ServiceRegistration,
 } from './service/types.js';
-export { Retry, TaskError, type RetryErrorOptions } from './task/errors.js';
+export { Retry, TaskError, type RetryErrorOptions } from './task/stored/errors.js';
 export { once, type Once, type OnceOptions } from './task/once.js';
 export type {
   ScheduleOptions,

@@ -20,14 +20,14 @@ export { discoverKit, type KitResource } from './overview/discovery.js';
 export { readOverview } from './overview/overview.js';
 export type { KitOverview, KitSummary, TruncatedFigure } from './overview/types.js';
 export { parseInstance } from './service/layout.js';
-export { TaskAdmin } from './task/admin.js';
-export { previewValue } from './task/details.js';
-export { createFailurePredicate, type FailureFilter } from './task/failure-filter.js';
-export { TaskKeys } from './task/layout.js';
-export { parseJournalEntry, parseTaskRecord } from './task/records.js';
-export { readSchedules } from './task/schedule-records.js';
+export { TaskAdmin } from './task/admin/admin.js';
+export { previewValue } from './task/admin/details.js';
+export { createFailurePredicate, type FailureFilter } from './task/admin/failure-filter.js';
+export { TaskKeys } from './task/stored/layout.js';
+export { parseJournalEntry, parseTaskRecord } from './task/stored/records.js';
+export { readSchedules } from './task/schedules/schedule-records.js';
 export type { SchedulePageOptions } from './task/schedule-types.js';
-export { parseRetryOptions } from './task/settings.js';
+export { parseRetryOptions } from './task/queue/settings.js';
 export { TaskQueueClient } from './task/task.js';
 export type {
   DeadLetterOptions,

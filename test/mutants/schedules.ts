@@ -7,7 +7,7 @@ export const scheduleMutants: readonly Mutant[] = [
     'SD1',
     'a firing does not compare its schedule',
     [
-      'kit/task/schedules.ts',
+      'kit/task/schedules/schedules.ts',
       'compare: [{ key, modRevision: entry?.modRevision ?? 0 }, ...run.compare],',
       'compare: run.compare,',
     ],
@@ -16,20 +16,20 @@ export const scheduleMutants: readonly Mutant[] = [
   mutant(
     'SD2',
     'a firing does not compare the record of its task',
-    ['kit/task/schedules.ts', 'compare: [{ key: recordKey, exists: false }],', 'compare: [],'],
+    ['kit/task/schedules/schedules.ts', 'compare: [{ key: recordKey, exists: false }],', 'compare: [],'],
     ['test/kit/task/schedules.test.ts', 'does not overwrite a task that has its id'],
   ),
   mutant(
     'SD3',
     'a definition does not compare the stored schedule',
-    ['kit/task/schedules.ts', 'compare: [{ key, modRevision: entry?.modRevision ?? 0 }],', 'compare: [],'],
+    ['kit/task/schedules/schedules.ts', 'compare: [{ key, modRevision: entry?.modRevision ?? 0 }],', 'compare: [],'],
     ['test/kit/task/schedules.test.ts', 'races with a higher code loses'],
   ),
   mutant(
     'SD4',
     'a new input skips a time that is due',
     [
-      'kit/task/schedules.ts',
+      'kit/task/schedules/schedules.ts',
       'keepsTiming ? old.nextMs : nextUnfiredMs(fired, timing, clusterClock.wallMs())',
       'nextUnfiredMs(fired, timing, clusterClock.wallMs())',
     ],
@@ -38,7 +38,7 @@ export const scheduleMutants: readonly Mutant[] = [
   mutant(
     'SD5',
     'runs of a schedule overlap',
-    ['kit/task/schedules.ts', 'previousRun.outcome === undefined', "previousRun.hash === ''"],
+    ['kit/task/schedules/schedules.ts', 'previousRun.outcome === undefined', "previousRun.hash === ''"],
     ['test/kit/task/schedules.test.ts', 'but not for a dead letter'],
   ),
 ];

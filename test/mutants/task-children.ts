@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const [file, testFile] = ['kit/task/claim.ts', 'test/kit/task/waiting.slow.test.ts'];
+const [file, testFile] = ['kit/task/attempt/claim.ts', 'test/kit/task/waiting.slow.test.ts'];
 
 export const taskChildMutants: readonly Mutant[] = [
   {

@@ -6,32 +6,36 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     'TD1',
     'a dead letter forgets its finished steps',
-    ['kit/task/claim.ts', "const isKept = steps.some(({ state }) => state !== 'undone');", 'const isKept = false;'],
+    [
+      'kit/task/attempt/claim.ts',
+      "const isKept = steps.some(({ state }) => state !== 'undone');",
+      'const isKept = false;',
+    ],
     ['test/kit/task/deployments.slow.test.ts', 'with the steps ab (undefined) gives new ids only to undone steps'],
   ),
   mutant(
     'TD2',
     'only the first step is journaled before it runs',
-    ['kit/task/steps.ts', 'if (begun === undefined || begun.isFromHistory === true) {', 'if (index === 0) {'],
+    ['kit/task/sagas/steps.ts', 'if (begun === undefined || begun.isFromHistory === true) {', 'if (index === 0) {'],
     ['test/kit/task/deployments.slow.test.ts', 'waits for its code, and undoes nothing, after an inserted step'],
   ),
   mutant(
     'TD3',
     'a handler that does not fit a saga undoes it',
-    ['kit/task/execution.ts', 'if (!steps.hasReachedRequiredSteps) throw toMismatchUnlessRetry(error);', ''],
+    ['kit/task/running/execution.ts', 'if (!steps.hasReachedRequiredSteps) throw toMismatchUnlessRetry(error);', ''],
     ['test/kit/task/deployments.slow.test.ts', 'waits for its code, and undoes nothing, after a handler that throws'],
   ),
   mutant(
     'TD4',
     'a kept step can move to another index',
-    ['kit/task/journal.ts', 'this.#inheritedStepCount = index + 1;', ''],
+    ['kit/task/stored/journal.ts', 'this.#inheritedStepCount = index + 1;', ''],
     ['test/kit/task/deployments.slow.test.ts', 'waits if an undone step before a kept one was removed'],
   ),
   mutant(
     'TD5',
     'a retry does not ask about a step that follows an undone one',
     [
-      'kit/task/admin.ts',
+      'kit/task/admin/admin.ts',
       'if (index < 0) return undefined;',
       'if (index < 0 || choice === undefined) return undefined;',
     ],
@@ -40,7 +44,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     'TD6',
     'a worker runs a journal of a later release',
-    ['kit/task/journal.ts', 'else this.hasUnknownEntry = true;', ''],
+    ['kit/task/stored/journal.ts', 'else this.hasUnknownEntry = true;', ''],
     [
       'test/kit/task/deployments.slow.test.ts',
       'of a later kind of journal entry is left as it is, even if it is cancelled',
@@ -49,7 +53,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     'TD7',
     'a reused id generates the ids of the earlier task',
-    ['kit/task/run.ts', 'if (nonce === undefined)', 'if (true)'],
+    ['kit/task/attempt/run.ts', 'if (nonce === undefined)', 'if (true)'],
     [
       'test/kit/task/deployments.slow.test.ts',
       'a task whose id is reused generates new ids, and the same ones in each attempt',
@@ -58,19 +62,19 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     'TD8',
     'an outage counts against the tasks',
-    ['kit/task/session.ts', 'isLeaseLost && stalls.hasStalled', 'isLeaseLost'],
+    ['kit/task/worker/session.ts', 'isLeaseLost && stalls.hasStalled', 'isLeaseLost'],
     ['test/kit/task/deployments.slow.test.ts', 'of the cluster costs no attempt and no parallelism'],
   ),
   mutant(
     'TD9',
     'a task that blocks its process never runs out of attempts',
-    ['kit/task/session.ts', 'isLeaseLost && stalls.hasStalled', 'false'],
+    ['kit/task/worker/session.ts', 'isLeaseLost && stalls.hasStalled', 'false'],
     ['test/kit/task/deployments.slow.test.ts', 'is not assumed when the process itself has stalled'],
   ),
   mutant(
     'TD10',
     'a closing client revokes the lease before the tasks are back',
-    ['kit/task/session.ts', 'deferRevokeUntil(lease, waitForAbort(this.#stopRetriesController.signal));', ''],
+    ['kit/task/worker/session.ts', 'deferRevokeUntil(lease, waitForAbort(this.#stopRetriesController.signal));', ''],
     [
       'test/kit/task/deployments.slow.test.ts',
       'a client gives the tasks of its workers back without counting an attempt',
@@ -86,7 +90,7 @@ export const taskDeploymentMutants: readonly Mutant[] = [
     'TD12',
     'a busy key parks tasks that have left their partition',
     [
-      'kit/task/claim-steps.ts',
+      'kit/task/claiming/claim-steps.ts',
       '[isQueued, ...queuedBehind.map((entry) => ({ key: entry.key, exists: true }))]',
       '[isQueued]',
     ],
@@ -98,13 +102,13 @@ export const taskDeploymentMutants: readonly Mutant[] = [
   mutant(
     'TD13',
     'a worker of 0.2.0 can continue a task with a higher code',
-    ['kit/task/execution.ts', 'if (claim.codeVersion > 1) await claim.ensureEnvelope();', ''],
+    ['kit/task/running/execution.ts', 'if (claim.codeVersion > 1) await claim.ensureEnvelope();', ''],
     ['test/kit/task/releases.e2e.test.ts', 'a task that has used a code waits for a current worker'],
   ),
   mutant(
     'RK1',
     'a retried saga ends without the steps that follow a kept one',
-    ['kit/task/journal.ts', 'this.#steps.slice(count).some(', 'this.#steps.slice(count, count + 1).some('],
+    ['kit/task/stored/journal.ts', 'this.#steps.slice(count).some(', 'this.#steps.slice(count, count + 1).some('],
     [
       'test/kit/task/deployments.slow.test.ts',
       'waits if the handler throws before a kept step that a begun one follows',

@@ -7,7 +7,7 @@ const ruleMutants: readonly Mutant[] = [
     'TO1',
     'cancel leaves the descendants to the worker of the parent',
     [
-      'kit/task/cancel.ts',
+      'kit/task/admin/cancel.ts',
       'if (!isCancelled || childGroups.length === 0) return isCancelled;',
       'if (!isCancelled || childGroups.length >= 0) return isCancelled;',
     ],
@@ -16,38 +16,38 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     'TO2',
     'a parent behind a dead child looks healthy',
-    ['kit/task/blockers.ts', "if (state === 'dead') return 'dead';", ''],
+    ['kit/task/admin/blockers.ts', "if (state === 'dead') return 'dead';", ''],
     ['test/kit/task/operators.slow.test.ts', 'names the dead letter that holds the key of its other children'],
   ),
   mutant(
     'TO3',
     'an overdue handler does not count towards running',
-    ['kit/task/claim-limiter.ts', 'running - claimKeys.size - overdueKeys.size', 'running - claimKeys.size'],
+    ['kit/task/claiming/claim-limiter.ts', 'running - claimKeys.size - overdueKeys.size', 'running - claimKeys.size'],
     ['test/kit/task/limits.slow.test.ts', 'an overdue handler counts as running until it returns'],
   ),
   mutant(
     'TO4',
     'a discard does not compare the journal that it has read',
-    ['kit/task/discard.ts', '[...end.compare, isJournalUnchanged]', 'end.compare'],
+    ['kit/task/admin/discard.ts', '[...end.compare, isJournalUnchanged]', 'end.compare'],
     ['test/kit/task/operators.slow.test.ts', 'notices a first step that is recorded while it plans'],
   ),
   mutant(
     'TO5',
     'a late message is received',
-    ['kit/task/messages.ts', 'note === undefined || note.sentMs <= deadlineMs', 'true'],
+    ['kit/task/stored/messages.ts', 'note === undefined || note.sentMs <= deadlineMs', 'true'],
     ['test/kit/task/messages.slow.test.ts', 'that is sent late is treated as such, however late a worker reads it'],
   ),
   mutant(
     'TO6',
     'the end of a task deletes its unreceived messages',
-    ['kit/task/mailbox.ts', '{ transaction: { compare, success:', '{ transaction: { compare: [], success:'],
+    ['kit/task/stored/mailbox.ts', '{ transaction: { compare, success:', '{ transaction: { compare: [], success:'],
     ['test/kit/task/messages.slow.test.ts', 'that is never received is shown once the task has succeeded'],
   ),
   mutant(
     'TO7',
     'a retry starts the children of a failed step again',
     [
-      'kit/task/children.ts',
+      'kit/task/sagas/children.ts',
       'const wait = claim.journal.interruptedWaitAt(stepIndex);',
       'const wait = claim.journal.unfinishedWaitAt(stepIndex);',
     ],
@@ -57,7 +57,7 @@ const ruleMutants: readonly Mutant[] = [
     'TO8',
     'a schedule follows the clock back to times that have fired',
     [
-      'kit/task/fired-times.ts',
+      'kit/task/schedules/fired-times.ts',
       'interval === undefined ? timeMs : nextUnfiredMs(fired, timing, interval[1])',
       'timeMs',
     ],
@@ -66,13 +66,13 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     'TO9',
     'a child may take the key of an ancestor',
-    ['kit/task/key-cycles.ts', 'if (parent !== undefined) pending.push(parent);', ''],
+    ['kit/task/sagas/key-cycles.ts', 'if (parent !== undefined) pending.push(parent);', ''],
     ['test/kit/task/operators.slow.test.ts', 'an ancestor in another queue'],
   ),
   mutant(
     'TO10',
     'a claim that only checks its task uses up a start',
-    ['kit/task/execution.ts', 'claim.wasOnlyChecked = isSuspended;', ''],
+    ['kit/task/running/execution.ts', 'claim.wasOnlyChecked = isSuspended;', ''],
     [
       'test/kit/task/limits.slow.test.ts',
       'the check of a waiting parent uses up no start and does not call its handler',
@@ -81,7 +81,7 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     'TO11',
     'a claim misses the request of an interrupted cancel',
-    ['kit/task/state-change.ts', "state === 'running' || isCancelled", "state === 'running'"],
+    ['kit/task/stored/state-change.ts', "state === 'running' || isCancelled", "state === 'running'"],
     [
       'test/kit/task/operators.slow.test.ts',
       'that is interrupted after its first commit still keeps a child from beginning',
@@ -90,19 +90,19 @@ const ruleMutants: readonly Mutant[] = [
   mutant(
     'TO12',
     'cancel does not look below a dead child',
-    ['kit/task/cancel.ts', 'isOpen(child) || isDeadSaga(child)', 'isOpen(child)'],
+    ['kit/task/admin/cancel.ts', 'isOpen(child) || isDeadSaga(child)', 'isOpen(child)'],
     ['test/kit/task/operators.slow.test.ts', 'below a dead child'],
   ),
   mutant(
     'TO13',
     'a temporary failure of a handler is remembered as a mismatch',
-    ['kit/task/known-mismatches.ts', 'if (isTemporary || ', 'if ('],
+    ['kit/task/running/known-mismatches.ts', 'if (isTemporary || ', 'if ('],
     ['test/kit/task/deployments.slow.test.ts', 'recovers on the same worker from a temporary failure before its steps'],
   ),
   mutant(
     'TO14',
     'a corrected clock moves a sleep until a date',
-    ['kit/task/waits.ts', "typeof duration === 'number' ? { sinceMs", 'duration !== undefined ? { sinceMs'],
+    ['kit/task/sagas/waits.ts', "typeof duration === 'number' ? { sinceMs", 'duration !== undefined ? { sinceMs'],
     ['test/kit/task/schedules.test.ts', 'sleeps until a date while the clock is ahead ends at the right time'],
   ),
 ];

@@ -6,8 +6,8 @@
 import { checkOptions } from '../common/arguments.js';
 import { parseGraceMs, type CloseOptions, type Running } from '../common/running.js';
 import { schemalessSerializer, type ValueSerializer } from '../common/values.js';
-import { TaskKeys } from '../task/layout.js';
-import { retryOptionNames, parseRetryOptions } from '../task/settings.js';
+import { TaskKeys } from '../task/stored/layout.js';
+import { retryOptionNames, parseRetryOptions } from '../task/queue/settings.js';
 import { TaskQueueClient } from '../task/task.js';
 import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
 import type { BatchHandler } from './batch.js';

@@ -1,9 +1,9 @@
 // Computes the overview's statistics for one task queue.
 
 import type { Kvorum } from '../../client/index.js';
-import { TaskAdmin } from '../task/admin.js';
-import { TaskKeys, timedKey } from '../task/layout.js';
-import { parseSchedule } from '../task/records.js';
+import { TaskAdmin } from '../task/admin/admin.js';
+import { TaskKeys, timedKey } from '../task/stored/layout.js';
+import { parseSchedule } from '../task/stored/records.js';
 import { measureLongestWait } from './ready-age.js';
 import { findReadyWaiters, noReadyWaiters } from './ready-waiters.js';
 import type { KitSummary, TruncatedFigure } from './types.js';

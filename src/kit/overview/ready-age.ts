@@ -4,9 +4,9 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum } from '../../client/index.js';
-import { hasNeverRun } from '../task/first-run.js';
-import { parseTimedKey, queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/layout.js';
-import { parseQueueEntry, parseTaskRecord } from '../task/records.js';
+import { hasNeverRun } from '../task/stored/first-run.js';
+import { parseTimedKey, queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/stored/layout.js';
+import { parseQueueEntry, parseTaskRecord } from '../task/stored/records.js';
 import type { TaskCounts } from '../task/types.js';
 import type { ReadyWaiters } from './ready-waiters.js';
 

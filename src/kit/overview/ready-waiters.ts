@@ -4,9 +4,9 @@
 import type { Entry, Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
 import { stampLength } from '../common/stamps.js';
-import type { TaskKeys } from '../task/layout.js';
-import { needsOrderingKey } from '../task/ready-partition.js';
-import type { TaskQueueEntry } from '../task/records.js';
+import type { TaskKeys } from '../task/stored/layout.js';
+import { needsOrderingKey } from '../task/claiming/ready-partition.js';
+import type { TaskQueueEntry } from '../task/stored/records.js';
 
 export interface ReadyWaiters {
   readonly count: number;

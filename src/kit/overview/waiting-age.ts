@@ -3,11 +3,11 @@
 
 import type { Entry, Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
-import { forEachInBatches } from '../task/child-records.js';
-import { prefixRangeEnd, revisionStampDigits, type TaskKeys } from '../task/layout.js';
-import type { TaskQueueEntry } from '../task/records.js';
-import { locateAdmittedTask, type ScanBudget, type TaskLocation, type TaskReader } from '../task/locate.js';
-import { KeyHolders } from '../task/key-holders.js';
+import { forEachInBatches } from '../task/stored/child-records.js';
+import { prefixRangeEnd, revisionStampDigits, type TaskKeys } from '../task/stored/layout.js';
+import type { TaskQueueEntry } from '../task/stored/records.js';
+import { locateAdmittedTask, type ScanBudget, type TaskLocation, type TaskReader } from '../task/stored/locate.js';
+import { KeyHolders } from '../task/stored/key-holders.js';
 import { measureOldestEntry, type MeasuredAge } from './ready-age.js';
 import type { ReadyWaiters } from './ready-waiters.js';
 

@@ -9,10 +9,10 @@ import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
 import { schemalessSerializer } from '../common/values.js';
-import { TaskKeys } from './layout.js';
-import { buildMoveToEnd } from './moves.js';
-import { parseTaskRecord } from './records.js';
-import { expiredIndexKey, Sweeper } from './sweeper.js';
+import { TaskKeys } from './stored/layout.js';
+import { buildMoveToEnd } from './stored/moves.js';
+import { parseTaskRecord } from './stored/records.js';
+import { expiredIndexKey, Sweeper } from './queue/sweeper.js';
 
 /** The options of `once`. */
 export interface OnceOptions {

@@ -12,15 +12,15 @@ import {
   type ValueSpec,
 } from '../common/values.js';
 import type { TraceSource } from '../common/tracer.js';
-import { TaskAdmin } from './admin.js';
-import { unwrapEnvelope } from './envelope.js';
-import { TaskKeys } from './layout.js';
-import { parseTaskRecord } from './records.js';
-import { ResultWaiters } from './results.js';
-import { readSchedules, removeSchedule } from './schedule-records.js';
+import { TaskAdmin } from './admin/admin.js';
+import { unwrapEnvelope } from './stored/envelope.js';
+import { TaskKeys } from './stored/layout.js';
+import { parseTaskRecord } from './stored/records.js';
+import { ResultWaiters } from './starting/results.js';
+import { readSchedules, removeSchedule } from './schedules/schedule-records.js';
 import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './schedule-types.js';
-import { defineSchedule } from './schedules.js';
-import { prepareMessage, sendInScope } from './send.js';
+import { defineSchedule } from './schedules/schedules.js';
+import { prepareMessage, sendInScope } from './starting/send.js';
 import {
   checkCodeVersion,
   retryOptionNames,
@@ -30,8 +30,8 @@ import {
   type TaskFormats,
   type QueueContext,
   type RetrySettings,
-} from './settings.js';
-import { TaskStarter, startersByTask, type NewTask } from './starter.js';
+} from './queue/settings.js';
+import { TaskStarter, startersByTask, type NewTask } from './starting/starter.js';
 import type {
   DeadLetterChanges,
   DeadLetterOptions,
@@ -53,7 +53,7 @@ import type {
   WorkerStatus,
   WorkOptions,
 } from './types.js';
-import { Worker } from './worker.js';
+import { Worker } from './worker/worker.js';
 
 /**
  * Returns a durable work queue under `prefix`, which must end in a separator and hold nothing else. What a

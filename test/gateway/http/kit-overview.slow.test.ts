@@ -11,7 +11,7 @@ import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../src/kit/overview/discovery.js';
 import { findReadyWaiters, noReadyWaiters } from '../../../src/kit/overview/ready-waiters.js';
 import { measureKeyWaits } from '../../../src/kit/overview/waiting-age.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { compactAll } from '../../kit/faults.js';

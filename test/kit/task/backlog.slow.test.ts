@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, Retry, task, type Handle } from '../../../src/kit/index.js';
 import { z } from 'zod';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
 import { iterations } from '../../iterations.js';
 import { backupOf } from '../faults.js';
 import { never, overriding, setUp, skewed, type Fixture } from './fixture.js';

@@ -1,7 +1,7 @@
 // The times of schedules, including those around changes of daylight saving.
 
 import { expect, test } from 'vitest';
-import { nextTimeMs, parseTiming } from '../../../src/kit/task/cron.js';
+import { nextTimeMs, parseTiming } from '../../../src/kit/task/schedules/cron.js';
 
 function times(cron: string, timeZone: string, after: string, count: number): string[] {
   const timing = parseTiming({ cron, timeZone });

@@ -16,8 +16,8 @@ import {
   type TaskHandler,
   type TaskOptions,
 } from '../../../src/kit/index.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildReturnToReady } from '../../../src/kit/task/moves.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
+import { buildReturnToReady } from '../../../src/kit/task/stored/moves.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 
 /** A saga with one step per letter. A capital has an undo. `calls` receives the end of each id, such as `0.1.b`. */

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { Prng } from '../../../src/base/prng.js';
 import { task, type Handle, type Running, type StartOptions, type WorkerStatus } from '../../../src/kit/index.js';
-import { addStarts, countStarts, trimStarts, type RecentTaskStarts } from '../../../src/kit/task/start-log.js';
+import { addStarts, countStarts, trimStarts, type RecentTaskStarts } from '../../../src/kit/task/claiming/start-log.js';
 import { deaf, Gate, intercepting, never, setUp, withLeaderClock, type Fixture } from './fixture.js';
 
 const startMany = (f: Fixture, count: number, options?: StartOptions): Promise<Handle[]> =>

@@ -5,8 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Entry, Kvorum, Step } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
-import { TaskAdmin } from '../../../src/kit/task/admin.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
+import { TaskAdmin } from '../../../src/kit/task/admin/admin.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
 import { boom, Gate, intercepting, never, overriding, restrictTo, setUp, type Fixture } from './fixture.js';
 
 type Handler = TaskHandler<string, unknown>;

@@ -5,8 +5,8 @@ import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type TransactionScope } from '../../../src/client/index.js';
 import { requireScopeControl, scopeControl, type DetachedCommit } from '../../../src/client/transactions/control.js';
 import { Fatal, once, type TaskHandler } from '../../../src/kit/index.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildReturnToReady } from '../../../src/kit/task/moves.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
+import { buildReturnToReady } from '../../../src/kit/task/stored/moves.js';
 import { backupOf } from '../faults.js';
 import { boom, deaf, Gate, intercepting, never, overriding, setUp, type Fixture } from './fixture.js';
 

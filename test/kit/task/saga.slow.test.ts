@@ -3,8 +3,8 @@
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, type TaskContext, type TaskHandler } from '../../../src/kit/index.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
-import { buildReturnToReady } from '../../../src/kit/task/moves.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
+import { buildReturnToReady } from '../../../src/kit/task/stored/moves.js';
 import { boom, never, setUp } from './fixture.js';
 
 /** A saga of the steps a, b and c. `act` is called in each function, with a line such as `undo b`. */

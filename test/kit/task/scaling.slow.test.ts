@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { task, type QueueLimits, type StartOptions, type TaskHandler } from '../../../src/kit/index.js';
-import { positionForTask, ownPartitionIndexes } from '../../../src/kit/task/claim-order.js';
+import { positionForTask, ownPartitionIndexes } from '../../../src/kit/task/queue/claim-order.js';
 import { iterations } from '../../iterations.js';
 import { Gate, never, overriding, setUp, type Fixture } from './fixture.js';
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, Retry, task } from '../../../src/kit/index.js';
-import { addFiredTime, nextUnfiredMs, readFiredTimes } from '../../../src/kit/task/fired-times.js';
+import { addFiredTime, nextUnfiredMs, readFiredTimes } from '../../../src/kit/task/schedules/fired-times.js';
 import { Gate, intercepting, setUp, skewed, withLeaderClock, type Fixture } from './fixture.js';
 
 const [hourMs, dayMs] = [3_600_000, 86_400_000];

@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, TaskError } from '../../../src/kit/index.js';
-import { TaskKeys } from '../../../src/kit/task/layout.js';
+import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
 import { boom, Gate, never, setUp } from './fixture.js';
 
 describe('a task', () => {

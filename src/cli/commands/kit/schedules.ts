@@ -1,8 +1,8 @@
 // `kvorum task schedules` and `kvorum task unschedule`.
 
 import type { Command } from 'commander';
-import { TaskKeys } from '../../../kit/task/layout.js';
-import { readSchedules, removeSchedule } from '../../../kit/task/schedule-records.js';
+import { TaskKeys } from '../../../kit/task/stored/layout.js';
+import { readSchedules, removeSchedule } from '../../../kit/task/schedules/schedule-records.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { formatTime, writeRow } from './shared.js';

@@ -2,8 +2,8 @@
 
 import { Option, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
-import { TaskAdmin } from '../../../kit/task/admin.js';
-import { describeIgnoredLimits } from '../../../kit/task/older-workers.js';
+import { TaskAdmin } from '../../../kit/task/admin/admin.js';
+import { describeIgnoredLimits } from '../../../kit/task/stored/older-workers.js';
 import type { QueueLimits } from '../../../kit/task/types.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, withClient, type ClientFlags } from '../../terminal/options.js';

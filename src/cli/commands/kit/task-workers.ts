@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import type { KvorumClient } from '../../../client/index.js';
 import type { LeaseOwner } from '../../../client/usage/inspection.js';
-import { TaskKeys } from '../../../kit/task/layout.js';
+import { TaskKeys } from '../../../kit/task/stored/layout.js';
 import { tryReadOwners } from '../../lease-owners.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';

@@ -3,9 +3,9 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
 import { KvorumError } from '../../../client/index.js';
-import { TaskAdmin } from '../../../kit/task/admin.js';
-import { createFailurePredicate, type FailureFilter } from '../../../kit/task/failure-filter.js';
-import { taskStates } from '../../../kit/task/layout.js';
+import { TaskAdmin } from '../../../kit/task/admin/admin.js';
+import { createFailurePredicate, type FailureFilter } from '../../../kit/task/admin/failure-filter.js';
+import { taskStates } from '../../../kit/task/stored/layout.js';
 import type { DiscardOptions, RetryTaskOptions, TaskState, TaskStatus } from '../../../kit/task/types.js';
 import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';

@@ -3,8 +3,8 @@
 
 import type { Entry, Kvorum } from '../../../../src/client/index.js';
 import { schemalessSerializer } from '../../../../src/kit/common/values.js';
-import { unwrapEnvelope } from '../../../../src/kit/task/envelope.js';
-import { parseJournalEntry, parseTaskRecord, type Outcome } from '../../../../src/kit/task/records.js';
+import { unwrapEnvelope } from '../../../../src/kit/task/stored/envelope.js';
+import { parseJournalEntry, parseTaskRecord, type Outcome } from '../../../../src/kit/task/stored/records.js';
 import type { Program, ProgramStep, QueuePrefix, WorkerPlan } from './scenario.js';
 
 export const effectsPrefix = 'effects/';

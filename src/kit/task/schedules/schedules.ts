@@ -1,0 +1,223 @@
+// Defines and fires schedules. One transaction compares a schedule, advances it and starts an ordinary task, so
+// each time fires once, and no run depends on the previous one to start the next (bullmq#1345).
+
+import { KvorumError } from '../../../base/errors.js';
+import type { Entry } from '../../../client/index.js';
+import { checkOptions } from '../../common/arguments.js';
+import { clockErrorMsMax } from '../../common/cluster-clock.js';
+import { isTransient, retryUntilResponse } from '../../common/commit.js';
+import { fingerprint } from '../../common/ids.js';
+import { readPages } from '../../common/pages.js';
+import { splitVersion } from '../../common/values.js';
+import { parseTiming } from './cron.js';
+import { rewindDelay, rewindDelaysOfRun } from './delay-rewind.js';
+import { addFiredTime, nextUnfiredMs, readFiredTimes } from './fired-times.js';
+import { parseTimedKey, timedKey } from '../stored/layout.js';
+import { buildMoveToReady, type TaskTransition } from '../stored/moves.js';
+import {
+  encodeStoredRecord,
+  parseTaskRecord,
+  parseSchedule,
+  type ScheduleRecord,
+  type StoredRecord,
+} from '../stored/records.js';
+import { buildScheduleSteps, checkScheduleName, scheduleFormatVersion } from './schedule-records.js';
+import type { ScheduleOptions } from '../schedule-types.js';
+import type { QueueContext } from '../queue/settings.js';
+import { checkNoFutureRevisionStamps } from '../queue/stamps.js';
+
+type Schedule = StoredRecord<ScheduleRecord>;
+
+/** How long a schedule that this worker cannot fire waits for the next try. */
+const retryDelayMs = 60_000;
+
+/** Creates or replaces a schedule. Returns whether that changed anything. */
+export async function defineSchedule(queue: QueueContext, name: string, options: ScheduleOptions): Promise<boolean> {
+  const { kv, layout, codeVersion, clusterClock } = queue;
+  const key = layout.schedulesPrefix + checkScheduleName(name);
+  const given = checkOptions(options, 'schedule', ['cron', 'timeZone', 'everyMs', 'input']);
+  const timing = parseTiming(given);
+  const payload = queue.inputFormat.encode('schedule', key, given.input);
+  const definition = {
+    format: scheduleFormatVersion,
+    timing,
+    hash: fingerprint(given.input),
+    code: codeVersion,
+  };
+  await Promise.all([checkNoFutureRevisionStamps(queue), clusterClock.sync()]);
+  for (let mayHaveChanged = false; ;) {
+    const entry = await kv.get(key);
+    if (entry !== undefined && (await rewindSchedule(queue, entry))) continue;
+    const stored = entry && parseSchedule(entry);
+    const old = stored?.header;
+    if (old !== undefined && (old.code > codeVersion || old.format > scheduleFormatVersion)) return false;
+    const keepsTiming = old !== undefined && fingerprint(old.timing) === fingerprint(timing);
+    const keepsInput = old?.hash === definition.hash && hasSameVersion(stored?.payload, payload);
+    if (keepsTiming && keepsInput && old.code === codeVersion) return mayHaveChanged;
+    const fired = readFiredTimes(old ?? {});
+    // A deployment that only changes the input must not skip a time that is due.
+    const nextMs = keepsTiming ? old.nextMs : nextUnfiredMs(fired, timing, clusterClock.wallMs());
+    const header = {
+      ...definition,
+      nextMs,
+      lastTaskId: old?.lastTaskId,
+      skipped: old?.skipped ?? 0,
+      fired,
+    };
+    const isTimerMoved = old !== undefined && old.nextMs !== nextMs;
+    const transaction = {
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }],
+      success: [
+        ...(isTimerMoved ? [{ delete: timedKey(layout.scheduleTimersPrefix, old.nextMs, name) }] : []),
+        ...buildScheduleSteps(layout, name, { header, payload }),
+      ],
+    };
+    const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(transaction));
+    if (response.succeeded) return true;
+    mayHaveChanged ||= wasRetried;
+  }
+}
+
+/** Moves back every schedule that a wrong clock has advanced too far, and the delays of its last run. */
+export async function rewindSchedules(queue: QueueContext, signal: AbortSignal): Promise<void> {
+  await queue.clusterClock.sync();
+  for await (const page of readPages(queue.kv, { prefix: queue.layout.schedulesPrefix, signal })) {
+    for (const listed of page) {
+      let entry: Entry | undefined = listed;
+      while (entry !== undefined && (await rewindSchedule(queue, entry))) entry = await queue.kv.get(listed.keyText);
+      const lastTaskId = entry && readLastTaskId(entry);
+      if (lastTaskId !== undefined) await rewindDelaysOfRun(queue, lastTaskId);
+    }
+  }
+}
+
+function readLastTaskId(entry: Entry): string | undefined {
+  try {
+    return parseSchedule(entry).header.lastTaskId;
+  } catch {
+    // A schedule that cannot be read is reported when it is due.
+    return undefined;
+  }
+}
+
+/** Moves a schedule back if an unfired time lies before its next one. Returns true if it must be read again. */
+async function rewindSchedule({ kv, layout, clusterClock }: QueueContext, entry: Entry): Promise<boolean> {
+  if (planRewind(entry, clusterClock.wallMs()) === undefined) return false;
+  // It may be this process whose view of the leader's clock is out of date.
+  await clusterClock.sync(0);
+  const rewound = planRewind(entry, clusterClock.wallMs());
+  if (rewound === undefined) return false;
+  const name = entry.keyText.slice(layout.schedulesPrefix.length);
+  const timer = timedKey(layout.scheduleTimersPrefix, parseSchedule(entry).header.nextMs, name);
+  const isUnchanged = { key: entry.keyText, modRevision: entry.modRevision };
+  const transaction = {
+    compare: [isUnchanged],
+    success: [{ delete: timer }, ...buildScheduleSteps(layout, name, rewound)],
+  };
+  await retryUntilResponse(kv, () => kv.txn(transaction));
+  return true;
+}
+
+function planRewind(entry: Entry, nowMs: number): Schedule | undefined {
+  try {
+    const { header, payload } = parseSchedule(entry);
+    if (header.format > scheduleFormatVersion) return undefined;
+    const fired = readFiredTimes(header);
+    if (nextUnfiredMs(fired, header.timing, nowMs + clockErrorMsMax) >= header.nextMs) return undefined;
+    return { header: { ...header, fired, nextMs: nextUnfiredMs(fired, header.timing, nowMs) }, payload };
+  } catch {
+    // A schedule that cannot be read is reported when it is due.
+    return undefined;
+  }
+}
+
+function hasSameVersion(stored: Uint8Array | undefined, given: Uint8Array): boolean {
+  return stored !== undefined && splitVersion(stored).version === splitVersion(given).version;
+}
+
+/** Removes these due timers, and fires their schedules. One that fails is reported and delays no other. */
+export async function fireSchedules(
+  queue: QueueContext,
+  timers: readonly Entry[],
+  nowMs: number,
+  reportError: (error: unknown) => void,
+): Promise<void> {
+  const { kv, layout } = queue;
+  const fireOrPostpone = async ({ keyText: timer }: Entry): Promise<void> => {
+    const name = parseTimedKey(layout.scheduleTimersPrefix, timer).id;
+    try {
+      await fireSchedule(queue, name, timer, nowMs);
+    } catch (cause) {
+      if (isTransient(cause) || KvorumError.is(cause, 'CLOSED')) throw cause;
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      reportError(
+        new Error(`schedule ${layout.prefix}${name} cannot fire, and is retried in a minute: ${reason}`, { cause }),
+      );
+      const later = timedKey(layout.scheduleTimersPrefix, nowMs + retryDelayMs, name);
+      await kv.txn({
+        compare: [{ key: timer, exists: true }],
+        success: [{ delete: timer }, { put: later, value: '' }],
+      });
+    }
+  };
+  await Promise.all(timers.map(fireOrPostpone));
+}
+
+/** A timer is only a hint: the schedule's own `nextMs` decides. */
+async function fireSchedule(queue: QueueContext, name: string, timer: string, nowMs: number): Promise<void> {
+  const { kv, layout } = queue;
+  const key = layout.schedulesPrefix + name;
+  for (;;) {
+    const entry = await kv.get(key);
+    const schedule = entry && parseSchedule(entry);
+    const isDue = schedule !== undefined && schedule.header.nextMs <= nowMs;
+    const run = isDue ? await planScheduledRun(queue, name, schedule, nowMs) : { compare: [], success: [] };
+    const { succeeded } = await kv.txn({
+      compare: [{ key, modRevision: entry?.modRevision ?? 0 }, ...run.compare],
+      success: [{ delete: timer }, ...run.success],
+    });
+    if (succeeded) return;
+  }
+}
+
+/** Plans one run for all the times that are due, or skips them while the previous run is unfinished. */
+async function planScheduledRun(
+  queue: QueueContext,
+  name: string,
+  schedule: Schedule,
+  nowMs: number,
+): Promise<TaskTransition> {
+  const { kv, layout } = queue;
+  const { header, payload } = schedule;
+  if (header.format > scheduleFormatVersion) throw new Error(`it has format ${header.format}; upgrade the workers`);
+  const fired = addFiredTime(readFiredTimes(header), header.timing, header.nextMs);
+  const nextMs = nextUnfiredMs(fired, header.timing, nowMs);
+  const advance = (changes: Partial<ScheduleRecord>): TaskTransition['success'] =>
+    buildScheduleSteps(layout, name, {
+      header: { ...header, nextMs, fired, ...changes },
+      payload,
+    });
+  const id = `${name}@${new Date(header.nextMs).toISOString()}`;
+  const recordKey = layout.recordPrefix + id;
+  const [existing, previous] = await Promise.all([
+    kv.get(recordKey),
+    header.lastTaskId === undefined ? undefined : kv.get(layout.recordPrefix + header.lastTaskId),
+  ]);
+  // This time has fired before if the schedule was defined again after the leader's clock went back.
+  if (existing !== undefined) return { compare: [], success: advance({ lastTaskId: id }) };
+  const previousRun = previous && parseTaskRecord(previous).header;
+  if (header.lastTaskId !== undefined && previousRun !== undefined && previousRun.outcome === undefined) {
+    // A worker that had not yet noticed a corrected clock may have delayed the run after `rewindSchedules`.
+    await rewindDelay(queue, layout, header.lastTaskId, previousRun);
+    return { compare: [], success: advance({ skipped: header.skipped + 1 }) };
+  }
+  const record = encodeStoredRecord({ hash: header.hash, createdMs: nowMs }, payload);
+  return {
+    compare: [{ key: recordKey, exists: false }],
+    success: [
+      ...advance({ lastTaskId: id }),
+      { put: recordKey, value: record },
+      buildMoveToReady(layout, { id }, nowMs),
+    ],
+  };
+}
