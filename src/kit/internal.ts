@@ -14,6 +14,7 @@ export { EventFormats } from './log/formats.js';
 export { listEvents, listFollowers } from './log/inspect.js';
 export { formatStreamVersion, LogKeys, parseLogSettings } from './log/layout.js';
 export { trim } from './log/retention.js';
+export { readRetention } from './log/retention-setting.js';
 export { LogStore } from './log/store.js';
 export { commitAppend, prepareAppend, preparePublish } from './log/writes.js';
 export { discoverKit, type KitResource } from './overview/discovery.js';

@@ -389,6 +389,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     });
     follower.on('error', ignore);
     const { position } = await orders.publish({ type: 'Placed', data: 'tea' });
+    await orders.setRetention(30 * 86_400_000);
     const instance = await service<object>(kv, 'services/api/').register({
       address: '10.0.0.5:8080',
       meta: { zone: 'north' },
@@ -401,6 +402,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await screenshot('services');
     await region('Found').getByRole('link', { name: 'orders/' }).click();
     await shows('unknown currency');
+    await shows('This log has a retention of 30 days.');
     await screenshot('followers');
     await click('Skip event');
     await confirm('Skip');
@@ -506,6 +508,9 @@ describeWithProgram('chromium', 'the web console', (path) => {
       '0',
       '1',
     ]);
+    await shows('Busy key', region('Running and waiting tasks'));
+    const hiddenWidths = "[...document.querySelectorAll('.scroll')].map((box) => box.scrollWidth - box.clientWidth)";
+    expect(await page.evaluate(hiddenWidths)).toEqual([0, 0]);
     await screenshot('overview');
     await row.getByRole('cell').nth(4).getByRole('link').click();
     await page.getByRole('link', { name: 'second' }).waitFor();

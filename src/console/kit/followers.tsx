@@ -5,7 +5,7 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { decodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
-import { formatTime, pluralize } from '../text/format.js';
+import { formatDuration, formatTime, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
 import { Badge, Card, EmptyState, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import type { KitError } from './model.js';
@@ -18,12 +18,20 @@ interface Follower {
   readonly blocked?: { id: string; type: string; error: KitError; attempts: number; sinceMs: number };
 }
 
+interface FollowerList {
+  readonly followers: readonly Follower[];
+  readonly retentionMs?: number;
+}
+
 export function Followers({ prefix }: { readonly prefix: ByteString }): VNode {
-  const loaded = useLoad((stop) => getJson<{ followers: Follower[] }>('/v1/kit/followers', { prefix }, stop), [], {
+  const loaded = useLoad((stop) => getJson<FollowerList>('/v1/kit/followers', { prefix }, stop), [], {
     pollIntervalMs: 2_000,
   });
   return (
     <Card title={`Followers of ${formatKey(prefix)}`}>
+      {loaded.data?.retentionMs !== undefined && (
+        <p class="muted">This log has a retention of {formatDuration(loaded.data.retentionMs)}.</p>
+      )}
       <LoadResultView result={loaded}>
         {({ followers }) =>
           followers.length === 0 ? (

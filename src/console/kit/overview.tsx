@@ -45,7 +45,8 @@ interface Column {
   readonly tab?: TaskTab;
 }
 
-const columns: readonly Column[] = [
+/** Two tables, because all columns together do not fit on a laptop's screen. */
+const commonColumns: readonly Column[] = [
   { title: 'Ready', figure: 'ready', tab: 'ready' },
   { title: 'Stuck', figure: 'stuck', tab: 'stuck', tone: 'warn' },
   { title: 'Dead', figure: 'dead', tab: 'dead', tone: 'bad' },
@@ -53,6 +54,8 @@ const columns: readonly Column[] = [
   { title: 'Oldest ready', figure: 'oldestReadyAgeMs' },
   { title: 'Overdue schedules', figure: 'overdueSchedules', tone: 'warn' },
   { title: 'Workers', figure: 'workers' },
+];
+const queueColumns: readonly Column[] = [
   { title: 'Running', figure: 'running', tab: 'running' },
   { title: 'Delayed', figure: 'delayed', tab: 'delayed' },
   { title: 'Overdue tasks', figure: 'overdueTasks', tab: 'delayed', tone: 'warn' },
@@ -70,28 +73,44 @@ export function Overview({ prefixes }: { readonly prefixes: readonly ByteString[
     pollIntervalMs: 5_000,
     keepsPrevious: true,
   });
+  const queues = overview.data?.summaries.filter(({ kind }) => kind === 'queue') ?? [];
   return (
-    <Card title="Overview">
-      <LoadResultView result={overview}>
-        {({ summaries, unreadable }) => (
-          <>
-            {unreadable.map(({ prefix, message }) => (
-              <Notice tone="bad">
-                Cannot read <PrintableName text={prefix} />: {toPrintableLines(message)}
-              </Notice>
-            ))}
-            <Table columnTitles={['Prefix', ...columns.map(({ title }) => title)]}>
-              {summaries.map((summary) => (
-                <SummaryRow key={summary.prefix} summary={summary} />
+    <>
+      <Card title="Overview">
+        <LoadResultView result={overview}>
+          {({ summaries, unreadable }) => (
+            <>
+              {unreadable.map(({ prefix, message }) => (
+                <Notice tone="bad">
+                  Cannot read <PrintableName text={prefix} />: {toPrintableLines(message)}
+                </Notice>
               ))}
-            </Table>
-            {summaries.some(({ truncated }) => truncated.length > 0) && (
-              <p class="muted">A figure with + was cut short, and may be higher.</p>
-            )}
-          </>
-        )}
-      </LoadResultView>
-    </Card>
+              <SummaryTable summaries={summaries} columns={commonColumns} />
+            </>
+          )}
+        </LoadResultView>
+      </Card>
+      {queues.length > 0 && (
+        <Card title="Running and waiting tasks">
+          <SummaryTable summaries={queues} columns={queueColumns} />
+        </Card>
+      )}
+    </>
+  );
+}
+
+function SummaryTable(props: { readonly summaries: readonly Summary[]; readonly columns: readonly Column[] }): VNode {
+  const { summaries, columns } = props;
+  const isTruncated = summaries.some(({ truncated }) => columns.some(({ figure }) => truncated.includes(figure)));
+  return (
+    <>
+      <Table columnTitles={['Prefix', ...columns.map(({ title }) => title)]}>
+        {summaries.map((summary) => (
+          <SummaryRow key={summary.prefix} summary={summary} columns={columns} />
+        ))}
+      </Table>
+      {isTruncated && <p class="muted">A figure with + was cut short, and may be higher.</p>}
+    </>
   );
 }
 
@@ -109,7 +128,7 @@ async function loadOverview(prefixes: readonly ByteString[], stop: AbortSignal):
   return { summaries: [...summaries.values()], unreadable };
 }
 
-function SummaryRow({ summary }: { readonly summary: Summary }): VNode {
+function SummaryRow({ summary, columns }: { readonly summary: Summary; readonly columns: readonly Column[] }): VNode {
   const { kind, prefix, isPaused, dead, stuck } = summary;
   const state: TaskState | undefined = kind === 'queue' && !dead ? (stuck ? 'stuck' : 'ready') : undefined;
   return (

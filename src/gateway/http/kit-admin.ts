@@ -9,6 +9,7 @@ import {
   formatStreamVersion,
   listEvents,
   listFollowers,
+  readRetention,
   LogKeys,
   parseInstance,
   parseJournalEntry,
@@ -35,7 +36,13 @@ const readBytesMax = 4 * 1_048_576;
 const eventCharactersMax = 4_096;
 
 export async function getFollowers(kv: KvorumClient, prefix: string): Promise<object> {
-  return { followers: await listFollowers(kv, prefix) };
+  const followers = await listFollowers(kv, prefix);
+  const retentionMs = await readRetention(kv, new LogKeys(prefix)).catch((error: unknown) => {
+    // The followers can be listed without the log's settings.
+    if (KvorumError.is(error, 'DENIED') || KvorumError.is(error, 'INVALID_VALUE')) return undefined;
+    throw error;
+  });
+  return { followers, retentionMs: retentionMs === Infinity ? undefined : retentionMs };
 }
 
 export async function skipBlockedEvent(

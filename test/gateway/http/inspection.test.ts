@@ -111,6 +111,16 @@ test('the search for tasks in a rare state stops, and reports that there may be 
   expect(await admin.listBounded('cancelled', 100, 3)).toEqual({ tasks: [], more: false });
 });
 
+test.for([
+  ['{"floor":"","keepMs":90000000,"retentionMs":86400000}', { retentionMs: 86_400_000 }],
+  ['{"floor":""}', {}],
+  ['not the settings of a log', {}],
+] as const)('the followers of a log with the settings %s come with its retention', async ([settings, expected]) => {
+  await kv.put('kept/about', settings);
+  expect((await http.get('/kit/followers?prefix=kept/')).json).toEqual({ followers: [], ...expected });
+  await kv.delete('kept/about');
+});
+
 test('other data under a kit prefix is a bad request', async () => {
   await kv.put('queue/dead/1', 'not a task');
   const { status, json } = await http.get('/kit/tasks?prefix=queue/&state=dead');

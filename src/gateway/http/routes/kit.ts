@@ -275,7 +275,16 @@ export const kitRoutes: readonly Route[] = [
     responses: {
       200: {
         description: 'The followers.',
-        schema: openApiComponent('FollowerList', z.object({ followers: z.array(followerSchema) })),
+        schema: openApiComponent(
+          'FollowerList',
+          z.object({
+            followers: z.array(followerSchema),
+            retentionMs: z
+              .number()
+              .optional()
+              .describe("The log's retention. Absent if it keeps all events, or if its settings cannot be read."),
+          }),
+        ),
       },
     },
     handle: (context) =>
