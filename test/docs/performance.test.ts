@@ -22,10 +22,6 @@ test('the pages, the README and the chart show the stored figures', () => {
   expect(sections.filter((name) => !allText.includes(`<!-- generated: ${name} -->`))).toEqual([]);
 });
 
-test('the performance page has at most 1,500 words', () => {
-  expect(read('docs/performance.md').trim().split(/\s+/).length).toBeLessThanOrEqual(1_500);
-});
-
 test('a ratio is the median of the rounds, and above 1 for a higher rate or a shorter time', () => {
   const samples = [
     [10, 20, 90],

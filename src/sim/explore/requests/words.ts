@@ -1,4 +1,4 @@
-// Describes requests and their results in words.
+// Describes requests and their results for a story.
 
 import { inspect } from 'node:util';
 import { KvorumError } from '../../../base/errors.js';
