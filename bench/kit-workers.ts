@@ -76,5 +76,5 @@ export async function compareWorkerCounts(
 }
 
 function formatMedian(values: readonly number[], digits: number): string {
-  return values.every(Number.isFinite) ? median(values).toFixed(digits) : '-';
+  return values.every(Number.isFinite) ? median([...values]).toFixed(digits) : '-';
 }

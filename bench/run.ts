@@ -8,14 +8,9 @@ import { readFileSync } from 'node:fs';
 const benchmarks = new Map([
   ['access', 'the cost of access control, and of many logins at once'],
   ['chaos', 'how often kvorum chaos finds each planted bug'],
-  ['cli-start', 'kvorum get from start to exit, compared with an empty Node process'],
-  ['cold', 'a new cluster, and 20 puts a second, compared with etcd'],
   ['compare', 'CPU time and latency compared with an earlier commit'],
-  ['console', 'the size of the web console, and its key tree with a million keys and under writes'],
-  ['contention', 'lock hand-overs and queue jobs with many callers'],
   ['crowd', 'thousands of clients that connect, renew, list, lock or leave at once'],
   ['disk-space', 'the most disk space that a node uses, compared with the sizing rule'],
-  ['etcd-api', "the etcd API compared with etcd, through etcd's Go client"],
   ['etcd-watches', 'the cost of creating watches, of their events and of a replay, compared with etcd'],
   ['etcd-counts', 'the CPU time of counts and paged listings, compared with etcd'],
   ['explore', 'how often explore finds each bug of three sample services, and what a search costs'],
@@ -23,14 +18,10 @@ const benchmarks = new Map([
   ['fleet', 'many services with a connection each, TLS and access control, compared with etcd'],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
-  ['kit-waiting', 'the cost of sleeping tasks, and the time until a message resumes one'],
   ['large', 'filling, reading, backing up, repairing and deleting a million keys, compared with etcd'],
   ['leases', 'the cost of leases, locks and typed collections'],
   ['memory', "a node's memory under each kind of request, with stalled clients, and with many watchers"],
-  ['mirror', 'the lag of a mirror cluster'],
   ['neighbour', 'the latency of a quiet service beside a busy one'],
-  ['new-connections', 'a renewal on a new connection to a busy node, compared with one on an open connection'],
-  ['operations', 'replacing running members, compacting and scrubbing under load'],
   ['overload', 'the puts that complete in time at two and five times the capacity'],
   ['peers', 'throughput compared with etcd, ZooKeeper, NATS KV or Redis'],
   ['pod', "reads from a store that is larger than its node's memory"],
@@ -42,8 +33,6 @@ const benchmarks = new Map([
   ['sustained', 'the slowest put, memory and disk use over 30 minutes of writes'],
   ['tls', 'the cost of TLS'],
   ['transfers', 'snapshots, backups, watch replays and mirrors over a long link, compared with a short one'],
-  ['blocking', 'how long the largest transaction blocks the event loop'],
-  ['watches', 'the cost and latency of watches'],
 ]);
 
 const usage = `Usage: npm run bench:run -- <name> [options]

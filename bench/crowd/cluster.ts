@@ -10,7 +10,7 @@ import { readCpuTimes } from '../../src/cli/bench/processes.js';
 import { startProgram, temporaryDirectory, type RunningCommand } from '../../test/e2e/processes.js';
 import { freePorts } from '../../test/ports.js';
 import { until } from '../../test/waiting.js';
-import { createPoster, toEndpoint, type Poster } from '../new-connections-client.js';
+import { createPoster, toEndpoint, type Poster } from './http-client.js';
 import { certificateFiles, etcdMemberCommand } from '../secure-members.js';
 import { etcdScript } from '../systems.js';
 

@@ -22,7 +22,7 @@ test('the runner lists exactly the files that document themselves as benchmarks'
 });
 
 test('--help describes a benchmark without running it', () => {
-  expect(run('mirror', '--help')).toMatchObject({ status: 0, stdout: expect.stringContaining('[--rate') });
+  expect(run('overload', '--help')).toMatchObject({ status: 0, stdout: expect.stringContaining('[--limit') });
 });
 
 test('an unknown name is a usage error', () => {

@@ -1,12 +1,12 @@
-// The HTTP client of the benchmark new-connections.ts and of its load.
+// The HTTP client of the benchmark crowd.ts.
 
 import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import type { SecureContext } from 'node:tls';
-import { checkTls } from '../src/client/arguments.js';
-import type { TlsOptions } from '../src/client/index.js';
-import { readCredentials } from '../src/client/links/tls-credentials.js';
+import { checkTls } from '../../src/client/arguments.js';
+import type { TlsOptions } from '../../src/client/index.js';
+import { readCredentials } from '../../src/client/links/tls-credentials.js';
 
 export interface Target {
   readonly address: string;
