@@ -3,11 +3,11 @@
 
 import { escape } from '../plot.js';
 import { median } from '../ratios.js';
-import { tables } from './plan.js';
+import { tables, type Row } from './plan.js';
 import { formatRatio, ratiosOf, type Results } from './results.js';
 
 const width = 820;
-const [plotLeft, plotRight, plotTop] = [350, 790, 76];
+const [plotLeft, plotRight, plotTop] = [410, 790, 76];
 const rowHeight = 19;
 const [winColour, lossColour] = ['#6aa9e9', '#f0a04b'];
 const bold = 'font-weight="bold"';
@@ -15,6 +15,23 @@ const alignedRight = 'text-anchor="end"';
 
 function text(x: number, y: number, content: string, ...attributes: string[]): string {
   return `<text ${[`x="${x}" y="${y}"`, ...attributes].join(' ')}>${escape(content)}</text>`;
+}
+
+/** How kvorum is better and worse, by the unit at the end of a row's label. A row without a unit is a rate. */
+const wordsByUnit: Readonly<Record<string, readonly [better: string, worse: string]>> = {
+  ', CPU ms': ['less CPU time', 'more CPU time'],
+  ', MiB': ['less memory', 'more memory'],
+  ', ms': ['shorter', 'longer'],
+  ', s': ['shorter', 'longer'],
+};
+
+/** The factor is at least 1, and the word gives its direction, so that rates and costs read alike. */
+function describeRow({ label }: Row, ratio: number): { readonly name: string; readonly verdict: string } {
+  const [unit = '', [better, worse] = ['faster', 'slower']] =
+    Object.entries(wordsByUnit).find(([suffix]) => label.endsWith(suffix)) ?? [];
+  const factor = formatRatio(Math.max(ratio, 1 / ratio));
+  const verdict = Number(factor) === 1 ? 'the same' : `${factor}× ${ratio < 1 ? worse : better}`;
+  return { name: label.slice(0, label.length - unit.length), verdict };
 }
 
 export function drawChart(results: Results): string {
@@ -34,10 +51,11 @@ export function drawChart(results: Results): string {
       const ratios = ratiosOf(results, row);
       if (ratios.length === 0) continue;
       const ratio = median(ratios);
+      const { name, verdict } = describeRow(row, ratio);
       y += rowHeight;
       bars.push(
-        text(28, y + 4, row.label),
-        text(plotLeft - 14, y + 4, `${formatRatio(ratio)}×`, alignedRight),
+        text(28, y + 4, name),
+        text(plotLeft - 14, y + 4, verdict, alignedRight),
         `<path d="M${x(1)} ${y}H${x(ratio)}" stroke="${ratio < 1 ? lossColour : winColour}" stroke-width="13"/>`,
         ...ratios.map((ofRound) => `<circle cx="${x(ofRound)}" cy="${y}" r="2"/>`),
       );
@@ -45,7 +63,7 @@ export function drawChart(results: Results): string {
   }
   const grid = Array.from({ length: powerMax - powerMin + 1 }, (_, at) => 2 ** (powerMin + at)).flatMap((ratio) => [
     `<path d="M${x(ratio)} ${plotTop}V${y + 12}" stroke="${ratio === 1 ? '#444' : '#e2e2e2'}"/>`,
-    text(x(ratio), plotTop - 6, ratio < 1 ? `1/${1 / ratio}` : `${ratio}×`, 'text-anchor="middle"'),
+    text(x(ratio), plotTop - 6, `${Math.max(ratio, 1 / ratio)}×`, 'text-anchor="middle"'),
   ]);
   const size = `width="${width}" height="${y + 48}" viewBox="0 0 ${width} ${y + 48}"`;
   return [

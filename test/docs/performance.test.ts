@@ -34,6 +34,18 @@ test('a ratio is the median of the rounds, and above 1 for a higher rate or a sh
   expect(page).toContain(', s | 20 | 40 | 4.0 |');
 });
 
+test('each row of the chart says by which factor kvorum is better or worse', () => {
+  const samples = [[10], [40]];
+  const labels = ['put: requests/s', 'delete-part: seconds', 'fill: node peak MiB'];
+  const figures = { ...Object.fromEntries(labels.map((label) => [label, samples])), 'list: seconds': [[30], [10]] };
+  const large = { command: 'large', seconds: 1, stealPercent: 0, figures };
+  const chart = renderFiles({ ...results, runs: { large } }).get('docs/images/performance.svg') ?? '';
+  const texts = [...chart.matchAll(/>([^<>]+)<\/text>/g)].map(([, text]) => text).join(' | ');
+  expect(texts).toContain(
+    'puts/s | 4.0× slower | listing a sixteenth | 3.0× longer | deleting a sixteenth | 4.0× shorter | memory while filling | 4.0× less memory',
+  );
+});
+
 test.each(['kvorum', 'node', 'etcd', 'machine'])('figures of another %s cannot be added', (field) => {
   expect(() => assertSameSetup(results.setup, { ...results.setup })).not.toThrow();
   expect(() => assertSameSetup(results.setup, { ...results.setup, [field]: 'other' })).toThrow(`are for ${field}`);
