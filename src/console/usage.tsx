@@ -78,7 +78,7 @@ function UsageTables({ usage }: { readonly usage: Usage }): VNode {
         .filter(({ state }) => state !== 'counted')
         .map(({ id, state, reason = '' }) => (
           <Notice tone="warn">
-            The clients of {id} are not counted, because it is {state === 'down' ? 'down' : 'too old'}:{' '}
+            The clients of {id} are not counted, because it is {state === 'down' ? 'unavailable' : 'too old'}:{' '}
             {toPrintableLines(reason)}.
           </Notice>
         ))}

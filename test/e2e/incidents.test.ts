@@ -163,6 +163,7 @@ test('a stuck lock on the HTTP API, with a native waiter', async () => {
   await until(async () => (await clientOf('s12').count({ prefix: 'stuck/' })) === 2, 'the waiter');
   await expectOutput('lock --show stuck', /^state .*\nholds +s11 +127\.0\.0\.1 .*\nwaits +s12 +127/);
   expect((await kvorum('lock --show stuck', 's1')).stdout).toMatch(/\nholds +- +- /);
+  expect((await kvorum('lock --show stuck/', 's1')).stderr).toContain('leave out the last slash');
   await expectOutput('lease list --owners', new RegExp(`^${lease}\t.*\t1\ts11\t127.0.0.1$`, 'm'));
   await expect(clientOf('s13').lock('stuck', { waitMs: 0 })).rejects.toMatchObject({ details: { token } });
   await clientOf('s11').revokeLease(lease);

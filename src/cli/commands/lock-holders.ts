@@ -27,7 +27,11 @@ export async function showLock(client: KvorumClient, name: string, { json, timeo
     for (const contender of contenders) await writeJson({ ...contender, owner: owners.get(contender.lease) });
     return;
   }
-  if (contenders.length === 0) return printMessage('the lock is not held');
+  if (contenders.length === 0) {
+    // `top` and `du` show a lock as the prefix of its keys.
+    const hint = name.endsWith('/') ? '; if you have copied the prefix of its keys, leave out the last slash' : '';
+    return printMessage(`the lock is not held${hint}`);
+  }
   const rows = contenders.map(({ isHolder, mode, token, lease }) => [
     isHolder ? 'holds' : 'waits',
     ...ownerColumns(owners.get(lease)),

@@ -145,7 +145,7 @@ export function usageLines(
   const counted = nodes.filter(({ state }) => state === 'counted').map(({ id }) => id);
   const missing = nodes
     .filter(({ state }) => state !== 'counted')
-    .map(({ id, state, reason }) => `not counted: ${id} is ${state === 'down' ? 'down' : 'too old'}: ${reason}`);
+    .map(({ id, state, reason }) => `not counted: ${id} is ${state === 'down' ? 'unavailable' : 'too old'}: ${reason}`);
   const callerRows = callers.flatMap((caller) => [
     [escapeControls(caller.name), ...formatFigures(caller)],
     ...(withAddresses ? caller.addresses : []).map((row) => [
