@@ -55,6 +55,20 @@ export const indexMutants: readonly Mutant[] = [
     id: 'IX6',
     name: "one client's writes of a record overtake each other",
     test: { file: likePlain, name: 'apply in the order of their calls, across the collection objects of a client' },
-    edits: [{ file: `${directory}/write-queues.ts`, find: 'this.#waitersByKey.set(key, new Set());', replace: ';' }],
+    edits: [{ file: `${directory}/write-queues.ts`, find: 'this.#queuesByKey.set(key, queue);', replace: ';' }],
+  },
+  {
+    id: 'IX7',
+    name: 'a write is skipped on a read that began before its call',
+    test: { file: likePlain, name: 'share no read that is older than their call' },
+    edits: [
+      { file: `${directory}/write-queue.ts`, find: ' && position <= this.#sharedRead.lastPosition', replace: '' },
+    ],
+  },
+  {
+    id: 'IX8',
+    name: 'a write is skipped on a read from before an earlier write',
+    test: { file: likePlain, name: 'share no read across a write' },
+    edits: [{ file: `${directory}/write-queue.ts`, find: '    this.#sharedRead = undefined;\n', replace: '' }],
   },
 ];

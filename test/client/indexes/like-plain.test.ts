@@ -105,6 +105,66 @@ describe('the writes of one id', () => {
       expect((await users().getBy('email', 'ab'))?.stored.leaseId).toBeGreaterThan(0);
     }));
 
+  type Users = ReturnType<typeof indexedUsers>;
+  test.for<[string, (users: Users) => Promise<unknown>, unknown]>([
+    ['renew a TTL', (users) => users.setTtl('1', 600_000).then((result) => result !== undefined), true],
+    ['skip an update', (users) => users.update('1', () => undefined).then((user) => user?.value.email), 'a'],
+    [
+      'fail a condition',
+      (users) => users.put('1', { email: 'b' }, { ifAbsent: true }).catch(({ code }) => code),
+      'CONFLICT',
+    ],
+    ['delete nothing', (users) => users.delete('2').then(({ deleted }) => deleted), 0],
+  ])('do not queue up if they only %s', async ([, call, expected]) => {
+    await using cluster = await testCluster({ nodes: 1, roundTripMs: 100 });
+    const users = indexedUsers(cluster.client({ timeoutMs: 1_000 }));
+    await users.put('1', { email: 'a' }, { ttlMs: 600_000 });
+    const calls = upTo(100).map(() => call(users));
+    for (let count = 0; count < 100; count++) {
+      calls.push(call(users));
+      await cluster.advance(20);
+    }
+    expect(new Set(await Promise.all(calls))).toEqual(new Set([expected]));
+  });
+
+  test('keep the order of different TTLs', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      await users.put('1', { email: 'a' });
+      await Promise.all([60_000, 60_000, null].map((ttlMs) => users.setTtl('1', ttlMs)));
+      expect((await users.get('1'))?.stored.leaseId).toBe(0);
+    }));
+
+  test('share no read across a write', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      const remove = () => users.delete('1').then(({ deleted }) => deleted);
+      const calls = [
+        remove(),
+        remove(),
+        remove(),
+        users.put('1', { email: 'a' }).then(() => 'put'),
+        remove(),
+        remove(),
+      ];
+      expect(await Promise.all(calls)).toEqual([0, 0, 0, 'put', 1, 0]);
+    }));
+
+  test('share no read that is older than their call', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      const getWithRevision = kv.getWithRevision.bind(kv);
+      let late: ReturnType<Users['delete']> | undefined;
+      vi.spyOn(kv, 'getWithRevision').mockImplementationOnce(async (...given) => {
+        const read = await getWithRevision(...given);
+        await plainUsers(kv).put('1', { email: 'a' });
+        late = users.delete('1');
+        return read;
+      });
+      await Promise.all(upTo(3).map(() => users.delete('1')));
+      expect(await late).toMatchObject({ deleted: 1 });
+    }));
+
   test('stop waiting at a timeout, an abort, the limit of the queue and close', async () => {
     await using cluster = await testCluster({ nodes: 1, roundTripMs: 100 });
     const kv = cluster.client();

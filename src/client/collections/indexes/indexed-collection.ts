@@ -29,11 +29,11 @@ import { dropIndex } from './drop.js';
 import { DeclaredIndex, IndexLayout } from './layout.js';
 import { parseQuery, type QueryOptions } from './query-arguments.js';
 import { IndexReader } from './reader.js';
+import { runChange, type RecordChange } from './record-change.js';
 import { Reindexer } from './reindex.js';
 import { ClientSnapshot, scopeSnapshot, toRecord, type Snapshot } from './snapshot.js';
 import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
 import { createUndeclaredIndexCheck } from './undeclared.js';
-import { asErrorOfWrite } from './write-errors.js';
 import type { QueuedWrite, WriteQueues } from './write-queues.js';
 import { IndexWriter, type PreparedWrite } from './writer.js';
 
@@ -141,11 +141,12 @@ export class IndexedCollectionClient<
       const after = (await apply())?.stored;
       return after === undefined || after === seen.before ? seen : { ...seen, value: after.value };
     };
-    const { result, revision } = await this.#transact(
-      { operation: 'update', key: check.checkKey(key), bytes: 0 },
-      given,
-      change,
-    );
+    const write = { operation: 'update', key: check.checkKey(key), bytes: 0 };
+    const { result, revision } = await this.#transact(write, given, {
+      run: change,
+      wasSkipped: ({ value }) => value === undefined,
+      trySkip: (before) => (fn(before && this.entryOf(before)) === undefined ? { result: { before } } : undefined),
+    });
     const { before, value } = result;
     if (value === undefined) return before && this.entryOf(before);
     const { createRevision = revision, version = 0, leaseId = 0 } = before ?? {};
@@ -171,8 +172,12 @@ export class IndexedCollectionClient<
     const { plain, writeQueues } = this.#source;
     const key = check.checkKey(this.#source.keyOf(id));
     const given = check.checkOptions(options, 'setTtl');
-    const write = { operation: 'setTtl', key, bytes: 0, timeoutMs: given.timeoutMs, signal: given.signal };
-    return writeQueues.run(write, (timeoutMs) => plain.setTtl(id, ttlMs, { ...given, timeoutMs }));
+    const { timeoutMs, signal, ifRevision } = given;
+    const repeatable = ifRevision === undefined ? `setTtl ${check.describeArgument(ttlMs)}` : undefined;
+    return writeQueues.run({ operation: 'setTtl', key, bytes: 0, repeatable, timeoutMs, signal }, (turn) => {
+      turn.queue.onSending();
+      return plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() });
+    });
   }
 
   async getBy(
@@ -279,21 +284,14 @@ export class IndexedCollectionClient<
   }
 
   /** Runs a write as a transaction, after this client's earlier writes of the record. */
-  #transact<T>(
-    write: QueuedWrite,
-    { timeoutMs, signal, guard }: WriteOptions,
-    fn: (scope: TransactionScope) => Promise<T>,
-  ): Promise<TransactResult<T>> {
+  #transact<T>(write: QueuedWrite, options: WriteOptions, change: RecordChange<T>): Promise<TransactResult<T>> {
     const { client, writeQueues } = this.#source;
+    const { timeoutMs, signal, guard } = options;
     check.checkGuard(guard);
     this.#checkForUndeclaredIndexes();
-    return writeQueues.run({ ...write, timeoutMs, signal }, async (timeLeftMs) => {
-      try {
-        return await client.transactWithRevision(fn, { timeoutMs: timeLeftMs, signal, guard });
-      } catch (error) {
-        throw asErrorOfWrite(error, write);
-      }
-    });
+    return writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
+      runChange(client, write, turn, { signal, guard }, change),
+    );
   }
 
   /** Runs a put or a delete as a transaction, with the conditions and the result of the plain call. */
@@ -309,13 +307,23 @@ export class IndexedCollectionClient<
     const wantsPrevious = check.checkBooleanOption(given.previous, 'previous');
     const accepts = (stored: Entry | undefined): boolean =>
       condition === undefined || condition.revision === (stored?.modRevision ?? 0);
-    const { result: stored, revision } = await this.#transact({ operation: kind, key, bytes }, given, async (scope) => {
-      const found = await (await prepare(scope))(accepts);
-      // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
-      if (!accepts(found) && given.guard !== undefined)
-        scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
-      return found;
-    });
+    const isSkipped = (found: Entry | undefined): boolean =>
+      !accepts(found) || (kind === 'delete' && found === undefined);
+    const { result: stored, revision } = await this.#transact<Entry | undefined>(
+      { operation: kind, key, bytes },
+      given,
+      {
+        run: async (scope) => {
+          const found = await (await prepare(scope))(accepts);
+          // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
+          if (!accepts(found) && given.guard !== undefined)
+            scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
+          return found;
+        },
+        wasSkipped: isSkipped,
+        trySkip: (found) => (isSkipped(found) ? { result: found } : undefined),
+      },
+    );
     if (condition !== undefined && !accepts(stored))
       throw conflictError(
         { kind, key, value: new Uint8Array(), condition },

@@ -10,6 +10,7 @@ import { refusalError } from '../../engine/failures.js';
 import { queuedUpdateCallsMax } from '../../engine/limits.js';
 import type { CallOptions } from '../../options.js';
 import { timeLeftMs, WaitScope } from '../../wait-scope.js';
+import { WriteQueue } from './write-queue.js';
 
 export interface QueuedWrite extends CallOptions {
   /** Names the call in errors. */
@@ -17,6 +18,15 @@ export interface QueuedWrite extends CallOptions {
   readonly key: ByteString;
   /** The size of the value that the write holds while it waits. */
   readonly bytes: number;
+  /** Consecutive writes with the same text have the same effect in any order, and run together. */
+  readonly repeatable?: string | undefined;
+}
+
+/** What a write gets when it may run. */
+export interface WriteTurn {
+  readonly queue: WriteQueue;
+  readonly position: number;
+  timeLeftMs(): number;
 }
 
 const waitingBytesMax = 256 * 1_048_576;
@@ -24,8 +34,8 @@ const waitingBytesMax = 256 * 1_048_576;
 export class WriteQueues {
   readonly #engine: ClientEngine;
   readonly #defaultTimeoutMs: number;
-  /** For each key with a running write, the functions that start the waiting ones, in arrival order. */
-  readonly #waitersByKey = new Map<ByteString, Set<() => void>>();
+  /** Only keys with a running write have a queue. */
+  readonly #queuesByKey = new Map<ByteString, WriteQueue>();
   #waiterCount = 0;
   #waitingBytes = 0;
 
@@ -34,23 +44,25 @@ export class WriteQueues {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
-  /** Calls `send` with the time that is left when the earlier writes of the key have ended. */
-  async run<T>(write: QueuedWrite, send: (timeoutMs: number) => Promise<T>): Promise<T> {
+  /** Calls `send` when the earlier writes of the key have ended. */
+  async run<T>(write: QueuedWrite, send: (turn: WriteTurn) => Promise<T>): Promise<T> {
     const { key, operation } = write;
     const timeoutMs = check.checkTimeout(write.timeoutMs, this.#defaultTimeoutMs);
     const deadlineMs = this.#engine.nowMs() + timeoutMs;
-    const waiters = this.#waitersByKey.get(key);
-    if (waiters === undefined) this.#waitersByKey.set(key, new Set());
-    else {
-      const error = this.#findLimitError(write) ?? (await this.#wait(waiters, write, timeoutMs));
+    const queue = this.#queuesByKey.get(key) ?? new WriteQueue();
+    this.#queuesByKey.set(key, queue);
+    const position = queue.takePosition();
+    const mustWait = !queue.tryStart(write.repeatable);
+    if (mustWait) {
+      const error = this.#findLimitError(write) ?? (await this.#wait(queue, write, timeoutMs));
       if (error !== undefined) throw withKeyContext(operation, key, error);
     }
+    const leftMs = (): number => (mustWait ? timeLeftMs(deadlineMs, this.#engine.nowMs()) : timeoutMs);
     try {
-      return await send(waiters === undefined ? timeoutMs : timeLeftMs(deadlineMs, this.#engine.nowMs()));
+      return await send({ queue, position, timeLeftMs: leftMs });
     } finally {
-      const [startNext] = this.#waitersByKey.get(key) ?? [];
-      if (startNext === undefined) this.#waitersByKey.delete(key);
-      else startNext();
+      queue.onEnded();
+      if (queue.isIdle) this.#queuesByKey.delete(key);
     }
   }
 
@@ -61,7 +73,8 @@ export class WriteQueues {
   }
 
   /** Resolves with `undefined` when the write may run, or with the error that ended its wait. */
-  #wait(waiters: Set<() => void>, { signal, bytes }: QueuedWrite, timeoutMs: number): Promise<KvorumError | undefined> {
+  #wait({ waiters }: WriteQueue, write: QueuedWrite, timeoutMs: number): Promise<KvorumError | undefined> {
+    const { signal, bytes, repeatable } = write;
     const engine = this.#engine;
     const scope = new WaitScope();
     const errorOf = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', what: string, cause?: unknown): KvorumError =>
@@ -82,7 +95,7 @@ export class WriteQueues {
         engine.endCallerWait();
         resolve(error);
       };
-      waiters.add(end);
+      waiters.set(end, repeatable);
       this.#waiterCount++;
       this.#waitingBytes += bytes;
       engine.beginCallerWait();
