@@ -476,6 +476,14 @@ test('bytes of every realm and kind are stored as they are at the call', async (
   const kinds: [string, ArrayBufferView][] = [
     ['of another realm', elsewhere('new Uint8Array([7, 7, 7, 7])') as Uint8Array],
     ['a DataView of another realm', elsewhere('new DataView(new Uint8Array([7,7,7,7]).buffer)') as DataView],
+    [
+      'of a class with another length',
+      new (class extends Uint8Array {
+        override get length() {
+          return 2;
+        }
+      })([7, 7, 7, 7]),
+    ],
     ['shared', shared],
     ['resizable', growing],
     ['signed', new Int8Array([7, 7, 7, 7])],

@@ -2,18 +2,18 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { toRequestBytes } from '../../src/base/request-bytes.js';
+import { toRequestBytes } from '../../src/client/request-bytes.js';
 import { log, task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/sim/index.js';
 
 test('request bytes stay as they were written, at every size and across blocks', () => {
   const written = [];
   for (let length = 0; length < 4_400; length += 37) {
-    for (const text of ['', 'a', 'é€😀', '€'.repeat(length)]) {
-      const tail = new Uint8Array(length % 3 === 0 ? 0 : length).fill(length);
-      written.push({ bytes: toRequestBytes(text, tail), expected: Buffer.concat([Buffer.from(text), tail]) });
-      tail.fill(0);
-    }
+    for (const text of ['', 'é€😀', 'a'.repeat(length), '€'.repeat(length)])
+      written.push({ bytes: toRequestBytes(text), expected: Buffer.from(text) });
+    const given = new Uint8Array(length).fill(length);
+    written.push({ bytes: toRequestBytes(given), expected: Buffer.from(given) });
+    given.fill(0);
   }
   expect(written.filter(({ bytes, expected }) => !expected.equals(bytes))).toEqual([]);
 });
@@ -36,6 +36,14 @@ test('the application receives no bytes that share memory with requests', async 
   });
   const spec = (where: string) => ({ schema: z.string(), codec: codec(where) });
 
+  // Middleware that wraps the client sees what the kit passes to it.
+  const txn = kv.txn.bind(kv);
+  kv.txn = (transaction, options) => {
+    for (const step of transaction.success ?? [])
+      if ('value' in step && step.value instanceof Uint8Array) receive('middleware', step.value);
+    return txn(transaction, options);
+  };
+  await log(kv, 'json/', { Noted: z.string() }).append('a', [{ type: 'Noted', data: 'text' }], { expected: 0 });
   await kv.collection('notes/', z.string(), { codec: codec('collection') }).put('a', 'text');
   await kv.transact(async (tx) => {
     tx.put('pending', 'text');
@@ -50,6 +58,14 @@ test('the application receives no bytes that share memory with requests', async 
   });
   await (await jobs.start('text')).result();
 
-  expect([...receivers].sort()).toEqual(['collection', 'event', 'input', 'output', 'pending write', 'step']);
+  expect([...receivers].sort()).toEqual([
+    'collection',
+    'event',
+    'input',
+    'middleware',
+    'output',
+    'pending write',
+    'step',
+  ]);
   expect(exposed).toEqual([]);
 });

@@ -2,7 +2,7 @@
 // for it. The claim is the key run/<id>. Each write compares that key's `modRevision`, so of two runs of a
 // task at most one commits.
 
-import { copyBytes, isSameBytes, toBytes } from '../../../base/bytes.js';
+import { isSameBytes, toBytes } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry, Step } from '../../../client/index.js';
 import type { DetachedCommit } from '../../../client/internal.js';
@@ -291,8 +291,7 @@ export class Claim {
     const compare = [{ key, exists: false }];
     const write = { compare: [...compare, ...extra.compare], success: [commitMarker, ...extra.success] };
     if (!(await this.#commit({ ...write, draftCommit, failsIfCancelled, commitMarker }))) return false;
-    // The journal lives as long as the saga runs, and must not keep a block of request bytes alive for each step.
-    this.journal.add(header, copyBytes(payload));
+    this.journal.add(header, payload);
     return true;
   }
 

@@ -2,7 +2,6 @@
 // file has no Node imports, so a browser can use it.
 
 import { KvorumError } from '../../../base/errors.js';
-import { toRequestBytes } from '../../../base/request-bytes.js';
 import type { ErrorDetails, ErrorRecord } from '../../common/errors.js';
 import type { StoredTrace } from '../../common/trace-context.js';
 import type { ScheduleTiming } from '../schedule-types.js';
@@ -162,6 +161,7 @@ export interface StoredEntry {
 
 export const noPayload: Uint8Array = new Uint8Array(0);
 
+const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const newlineByte = 10;
 
@@ -174,7 +174,12 @@ export function encodeStoredRecord(
   payload: Uint8Array,
 ): string | Uint8Array {
   const json = JSON.stringify(header);
-  return payload.length === 0 ? json : toRequestBytes(`${json}\n`, payload);
+  if (payload.length === 0) return json;
+  const head = encoder.encode(`${json}\n`);
+  const bytes = new Uint8Array(head.length + payload.length);
+  bytes.set(head);
+  bytes.set(payload, head.length);
+  return bytes;
 }
 
 /** This and the other parsers throw INVALID_VALUE. */
