@@ -1,5 +1,6 @@
 // The queues that `kit-workers-client.ts` loads, each with its producer and its workers.
 
+import { availableParallelism } from 'node:os';
 import { connect } from '../src/client/index.js';
 import { task, type Task } from '../src/kit/index.js';
 import { until } from '../test/waiting.js';
@@ -26,8 +27,8 @@ interface JobQueue {
 }
 
 const slots = 64;
-/** Each transactional loop of pg-boss holds a connection, and more of them were slower on two cores. */
-const pgBossLoopsMin = 8;
+/** Each transactional loop of pg-boss is a connection and a server process, so their number follows the cores. */
+const pgBossLoopsMin = Math.min(slots, 4 * availableParallelism());
 const pgBossBatchLoopsMin = 2;
 /** Connections stay open, so that the CPU time of their server processes is counted. */
 const poolOptions = { idleTimeoutMillis: 0, connectionTimeoutMillis: 120_000 };

@@ -12,9 +12,9 @@
 // --workers runs empty tasks of 100 bytes on one node, with each number of workers and 64 slots in all. In the flow, a
 // producer keeps 256 tasks unfinished; the CPU times are per task of that phase. The drain works off a backlog. The
 // pick-up is the median time from a start to its handler, at ten tasks a second. Each phase takes --seconds. All servers
-// sync before they respond, and keep ended tasks. pg-boss runs each handler in a transaction, as kvorum does. With
-// pg-boss-batches, up to 32 handlers share one, and fail together. DBOS runs only with one worker, and has no drain.
-// kit-workers-queues.ts has their settings.
+// sync before they respond, and keep ended tasks. pg-boss runs each handler in a transaction, as kvorum does, and gets only four
+// slots for each core, because each is a process of PostgreSQL. With pg-boss-batches, up to 32 handlers share a transaction,
+// and fail together. DBOS runs only with one worker, and has no drain. kit-workers-queues.ts has their settings.
 //
 // --long runs that many tasks through one queue while ended ones are swept. After each block it reports the
 // rate, the CPU time per task, the records that are not swept yet and the disk use of one node. At the end it
