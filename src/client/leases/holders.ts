@@ -13,8 +13,12 @@ export interface HeldLock {
 }
 
 const heldLocksStorage = new AsyncLocalStorage<readonly HeldLock[]>();
-/** The locks of all clients in this process whose functions have not returned. */
-const locksInUse = new Set<HeldLock>();
+/**
+ * The locks of all clients in this process whose functions have not returned. It is weak, because the function of an
+ * instance that `explore` has crashed never returns, and its lock would keep the whole run alive.
+ */
+const locksInUse = new WeakSet<HeldLock>();
+let runningCount = 0;
 
 /** Returns the locks whose `withLock` or `lead` functions the calling code runs inside. */
 export function enclosingLocks(): readonly HeldLock[] {
@@ -38,13 +42,15 @@ export class RunningLockCallbacks {
     this.#completionByLock.set(lock, new Promise((resolve) => (returned = resolve)));
     const locks = [...enclosingLocks(), lock];
     locksInUse.add(lock);
+    runningCount++;
     try {
       return await heldLocksStorage.run(locks, fn);
     } finally {
       this.#completionByLock.delete(lock);
       locksInUse.delete(lock);
+      runningCount--;
       // An enabled `AsyncLocalStorage` slows down every promise in the process.
-      if (locksInUse.size === 0) heldLocksStorage.disable();
+      if (runningCount === 0) heldLocksStorage.disable();
       returned();
     }
   }
