@@ -76,7 +76,7 @@ export class Load {
       await client.put(this.keyOf(writer, round), this.keyOf(writer, round));
       this.rounds[writer] = round + 1;
       // Without a pause, the writers take the CPU time that the restarting nodes need.
-      if (!isFullRun) await aWhile(50);
+      if (!isFullRun) await aWhile(200);
     }
   }
 
