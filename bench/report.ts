@@ -10,8 +10,8 @@
 //   --render   rewrites the pages and the chart from the stored figures, without measuring
 //   --trial    checks the runs at small sizes, and writes its files under TMPDIR instead of into the repository
 //
-// It needs root on Debian, cgroup v1, two cores, `ulimit -n 20000`, Redis and `bench/etcd/etcd.sh install`. BullMQ and
-// NATS are downloaded on first use. Afterwards, check that the text beside each table still holds.
+// It needs root on Debian, cgroup v1, two cores, `ulimit -n 20000`, Redis, PostgreSQL and `bench/etcd/etcd.sh install`.
+// The task queues and NATS are downloaded on first use. Afterwards, check that the text beside each table still holds.
 
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -14,6 +14,10 @@ export const runs = {
   failover: { command: 'failover --round-trips 0 --kills 5', trial: '--kills 1' },
   crowd: { command: 'crowd --parts fleet,memory --crowds native-watch', trial: '--rounds 1 --clients 100' },
   tasks: { command: 'kit --workers 1,16 --beside bullmq', trial: '--rounds 1 --seconds 1' },
+  postgres: {
+    command: 'kit --workers 1 --beside pg-boss,pg-boss-batches,dbos --seconds 3',
+    trial: '--rounds 1 --seconds 1',
+  },
   large: {
     command: 'large --keys 500000 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
     trial: '--keys 10000',
@@ -105,9 +109,19 @@ export const tables: Readonly<Record<string, Table>> = {
   tasks: {
     comparison: { title: 'A task queue', peer: 'BullMQ' },
     rows: [
-      rate('tasks', 'workers 1: flow per second', 'tasks/s, one worker'),
-      rate('tasks', 'workers 16: flow per second', 'tasks/s, 16 workers'),
-      cost('tasks', 'workers 16: pick-up ms', 'pick-up when idle, ms'),
+      rate('tasks', 'bullmq, workers 1: flow per second', 'tasks/s, one worker'),
+      rate('tasks', 'bullmq, workers 16: flow per second', 'tasks/s, 16 workers'),
+      cost('tasks', 'bullmq, workers 16: pick-up ms', 'pick-up when idle, ms'),
+    ],
+  },
+  postgres: {
+    comparison: { title: 'A transactional task queue', peer: 'PostgreSQL' },
+    rows: [
+      rate('postgres', 'pg-boss, workers 1: flow per second', 'tasks/s, pg-boss'),
+      rate('postgres', 'pg-boss-batches, workers 1: flow per second', 'tasks/s, pg-boss in batches'),
+      rate('postgres', 'dbos, workers 1: flow per second', 'tasks/s, DBOS'),
+      cost('postgres', 'pg-boss, workers 1: pick-up ms', 'pick-up when idle, pg-boss, ms'),
+      cost('postgres', 'dbos, workers 1: pick-up ms', 'pick-up when idle, DBOS, ms'),
     ],
   },
   nats: {
