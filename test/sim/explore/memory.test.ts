@@ -18,7 +18,7 @@ test('the clients of ended runs are collected, although they held locks and ran 
   const start = async (kv: Kvorum) => {
     clients.push(new WeakRef(kv));
     void kv.withLock('lock', forever);
-    kv.lead('leader', forever);
+    void kv.lead('leader', forever);
     const [jobs, events] = [task(kv, 'jobs/', { input: z.string() }), log(kv, 'events/', { Said: z.string() })];
     jobs.work(forever);
     events.follow('reader', { Said: forever });
