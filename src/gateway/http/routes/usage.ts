@@ -46,7 +46,11 @@ const keySchema = openApiComponent(
 
 const nodeSchema = openApiComponent(
   'NodeCoverage',
-  z.object({ id: z.string(), state: z.string().describe('counted, tooOld, or down, which includes a node that refused the request.'), reason: z.string().optional() }),
+  z.object({
+    id: z.string(),
+    state: z.string().describe('counted, tooOld, or down, which includes a node that refused the request.'),
+    reason: z.string().optional(),
+  }),
 );
 
 const usageSchema = openApiComponent(
