@@ -39,6 +39,19 @@ export function spansOfPrefixes(prefixes: readonly ByteString[]): KeySpan[] {
   });
 }
 
+/** Whether any of the spans has a key at the start or at the end of the period. Fails with COMPACTED. */
+export async function hasKeys(store: RevertStore, spans: readonly KeySpan[], { from, to }: Period): Promise<boolean> {
+  for (const span of spans) {
+    for (const revision of [from, to]) {
+      const keys = listKeys(store, span, revision);
+      const { done } = await keys.next();
+      await keys.return(undefined);
+      if (!done) return true;
+    }
+  }
+  return false;
+}
+
 /** Yields the differences in key order, each with the key's state at `planRevision`. Fails with COMPACTED. */
 export async function* findDifferences(
   store: RevertStore,

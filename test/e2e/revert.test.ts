@@ -60,6 +60,16 @@ test('revert warns of a time before the first write, and offers no command for a
   expect([stdout.includes('No key below these prefixes'), stdout.includes('--yes')]).toEqual([true, false]);
 });
 
+test('revert warns of each prefix that has no keys, but not of one that the period emptied or filled', async () => {
+  const { revision } = await kv.put('emptied/1', 'v');
+  await kv.delete('emptied/1');
+  await kv.put('filled/1', 'v');
+  const { code, stderr } = await kvorum(
+    `revert --prefix emptied/ --prefix filled/ --prefix fileld/ --from ${revision}`,
+  );
+  expect([code, stderr.match(/\S+ has no keys/g)]).toEqual([0, ['fileld/ has no keys']]);
+});
+
 test('revert says that it deletes an overwritten key whose old version had a lease', async () => {
   const { revision } = await kv.put('leased/1', 'old', { lease: await kv.lease({ ttlMs: 600_000 }) });
   await kv.put('leased/1', 'bad');
@@ -76,6 +86,7 @@ test('revert refuses bad input and changes to a log before it writes', async () 
   for (const [options, message] of [
     ['--prefix= --from 1', 'must not be empty'],
     ['--prefix kvorum/mirror --from 1', 'skips the keys below kvorum/'],
+    ['--prefix app/ --from 5min', 'It must be a revision, a date'],
     ['--prefix app/ --from 2 --to 1', 'is after --to'],
     ['--prefix app/ --from 1 --to 99999', 'is in the future'],
     [`--prefix app/ --from ${revision}`, 'the period changed the log app/log/'],

@@ -6,7 +6,7 @@ import { escapeKey, parseKey } from '../../base/escapes.js';
 import { applyPlan } from '../../revert/apply.js';
 import type { Period } from '../../revert/decision.js';
 import { PlanFile } from '../../revert/plan-file.js';
-import { spansOfPrefixes } from '../../revert/plan.js';
+import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
 import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
 import { prepareRevert, Tally, type PrepareOptions } from '../../revert/revert.js';
 import { RevertStore } from '../../revert/store.js';
@@ -101,6 +101,7 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
   if (from > period.to) throw new UsageError(`--from (revision ${from}) is after --to (revision ${period.to})`);
   if (from === 0 && flags.from instanceof Date)
     printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
+  await warnOfEmptyPrefixes(run, period);
   const tally = new Tally();
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
   try {
@@ -110,6 +111,16 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
     return { summary: { clusterId, endpoints: flags.endpoints, ...period, kit, command }, tally, planRevision };
   } finally {
     progress?.end();
+  }
+}
+
+/** Beside a correct prefix, a mistyped one would not show in the plan. */
+async function warnOfEmptyPrefixes({ store, flags }: RevertRun, { from, to }: Period): Promise<void> {
+  for (const prefix of new Set(flags.prefix)) {
+    const spans = spansOfPrefixes([prefix]);
+    if (spans.length === 0 || (await hasKeys(store, spans, { from, to }))) continue;
+    const name = escapeKey(fromByteString(prefix));
+    printMessage(`warning: --prefix ${name} has no keys at revision ${from} or ${to}; check its spelling`);
   }
 }
 

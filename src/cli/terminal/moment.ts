@@ -9,15 +9,19 @@ export type Moment = number | Date;
 
 export const momentHelp = 'a revision, a date such as 2026-01-31T12:00:00Z, or a duration before now such as 10m';
 
-export function parseDate(text: string): Date {
+function toDate(text: string, expected: string): Date {
   if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
   const date = new Date(text);
   if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
-  throw new InvalidArgumentError('It must be a date such as 2026-01-31T12:00:00Z, or a duration such as 10m.');
+  throw new InvalidArgumentError(`It must be ${expected}.`);
+}
+
+export function parseDate(text: string): Date {
+  return toDate(text, 'a date such as 2026-01-31T12:00:00Z, or a duration such as 10m');
 }
 
 export function parseMoment(text: string): Moment {
-  return /^\d+$/.test(text) ? integerParser(0)(text) : parseDate(text);
+  return /^\d+$/.test(text) ? integerParser(0)(text) : toDate(text, momentHelp);
 }
 
 export async function findRevision(client: Kvorum, moment: Moment): Promise<number> {
