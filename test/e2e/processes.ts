@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { waitUntilHealthy } from '../../src/cli/bench/failover.js';
 import { LocalCluster } from '../../src/local/local-cluster.js';
+import { nodeEnvironment } from '../../src/local/node-environment.js';
 import { type ClusterStatus, connect, type ConnectOptions, type KvorumClient } from '../../src/client/index.js';
 import { freePorts } from '../ports.js';
 import { AbortWait, waitTimeoutMs, until } from '../waiting.js';
@@ -129,9 +130,12 @@ export function startCommand(parts: readonly string[], options: CommandOptions =
 }
 
 export function startProgram(program: string, parts: readonly string[], options: CommandOptions = {}): RunningCommand {
+  const env = { ...process.env, KVORUM_TIMEOUT: `${waitTimeoutMs}ms`, ...options.environment };
+  // Without these variables, a node would start a second time to set them, which executable.test.ts covers.
+  const isNode = program === process.execPath && parts[0] === commandPath && parts[1] === 'start';
   const child = spawn(program, parts, {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: { ...process.env, KVORUM_TIMEOUT: `${waitTimeoutMs}ms`, ...options.environment },
+    env: isNode ? { ...env, ...nodeEnvironment(env) } : env,
     ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
     detached: options.ownGroup === true,
   });

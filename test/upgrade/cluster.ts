@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startDelayingProxy } from '../../src/local/peer-proxies.js';
-import { onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
+import { commandPath, onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
 
 export class MixedCluster {
   readonly endpoints: readonly string[];
@@ -41,8 +41,10 @@ export class MixedCluster {
     if (!this.endpoints.includes(listenAddress)) flags.push('--listen', listenAddress);
     // A node of 0.4.0 to 0.6.0 can end with SIGKILL if its exit takes over a second. Saving the compile cache of its
     // unbundled modules takes that long on a busy machine.
-    const options = { environment: { NODE_DISABLE_COMPILE_CACHE: '1', ...environment } };
-    const node = startProgram(process.execPath, [join(build, 'bin/kvorum.js'), 'start', ...flags], options);
+    const program = join(build, 'bin/kvorum.js');
+    const cacheSetting = program === commandPath ? {} : { NODE_DISABLE_COMPILE_CACHE: '1' };
+    const options = { environment: { ...cacheSetting, ...environment } };
+    const node = startProgram(process.execPath, [program, 'start', ...flags], options);
     this.nodes.set(id, node);
     return node;
   }
