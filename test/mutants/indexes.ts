@@ -71,4 +71,16 @@ export const indexMutants: readonly Mutant[] = [
     test: { file: likePlain, name: 'share no read across a write' },
     edits: [{ file: `${directory}/write-queue.ts`, find: '    this.#sharedRead = undefined;\n', replace: '' }],
   },
+  {
+    id: 'IX9',
+    name: 'a write is skipped on a read that has not checked its guard',
+    test: { file: likePlain, name: 'share no read that has not checked their guard' },
+    edits: [{ file: `${directory}/write-queue.ts`, find: 'guardId === shared.guardId', replace: 'true' }],
+  },
+  {
+    id: 'IX10',
+    name: 'a write overtakes an earlier change of the TTL',
+    test: { file: likePlain, name: 'wait for an earlier change of the TTL, until their timeout' },
+    edits: [{ file: `${directory}/record-change.ts`, find: 'queue.isBlockedByTtlChanges()', replace: 'false' }],
+  },
 ];

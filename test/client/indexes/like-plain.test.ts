@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import type { Kvorum, KvorumError } from '../../../src/client/index.js';
+import type { Kvorum, KvorumError, Lock } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';
 import { testCluster } from '../../../src/sim/index.js';
 import { errorOf } from '../../errors.js';
@@ -58,7 +58,7 @@ describe('compared with a plain collection', () => {
     open: (kv: Kvorum) => ReturnType<typeof plainUsers | typeof indexedUsers>,
     calls: Call[],
   ): Promise<unknown[]> {
-    await using cluster = await testCluster({ nodes: 1, roundTripMs: 2 });
+    await using cluster = await testCluster({ nodes: 1 });
     const kv = cluster.client();
     const users = open(kv);
     const outcomes: Promise<unknown>[] = [];
@@ -106,7 +106,7 @@ describe('the writes of one id', () => {
     }));
 
   type Users = ReturnType<typeof indexedUsers>;
-  test.for<[string, (users: Users) => Promise<unknown>, unknown]>([
+  test.for<[string, (users: Users, at: number, guard: Lock) => Promise<unknown>, unknown]>([
     ['renew a TTL', (users) => users.setTtl('1', 600_000).then((result) => result !== undefined), true],
     ['skip an update', (users) => users.update('1', () => undefined).then((user) => user?.value.email), 'a'],
     [
@@ -115,13 +115,28 @@ describe('the writes of one id', () => {
       'CONFLICT',
     ],
     ['delete nothing', (users) => users.delete('2').then(({ deleted }) => deleted), 0],
+    ['set different TTLs', (users, at) => users.setTtl('1', 600_000 - at).then(Boolean), true],
+    ['remove a TTL', (users) => users.setTtl('1', null).then(Boolean), true],
+    [
+      'skip an update and then renew a TTL',
+      (users) => users.update('1', () => undefined).then(async () => Boolean(await users.setTtl('1', 600_000))),
+      true,
+    ],
+    ['throw', (users) => users.update('1', () => JSON.parse('')).catch(({ name }) => name), 'SyntaxError'],
+    ['skip a guarded update', (users, _, guard) => users.update('1', () => undefined, { guard }).then(Boolean), true],
+    [
+      'delete nothing with a guard',
+      (users, _, guard) => users.delete('2', { guard }).then(({ deleted }) => deleted),
+      0,
+    ],
   ])('do not queue up if they only %s', async ([, call, expected]) => {
-    await using cluster = await testCluster({ nodes: 1, roundTripMs: 100 });
+    await using cluster = await testCluster({ roundTripMs: 100 });
     const users = indexedUsers(cluster.client({ timeoutMs: 1_000 }));
     await users.put('1', { email: 'a' }, { ttlMs: 600_000 });
-    const calls = upTo(100).map(() => call(users));
+    const guard = await cluster.client().lock('lock');
+    const calls = upTo(100).map((at) => call(users, at, guard));
     for (let count = 0; count < 100; count++) {
-      calls.push(call(users));
+      calls.push(call(users, count, guard));
       await cluster.advance(20);
     }
     expect(new Set(await Promise.all(calls))).toEqual(new Set([expected]));
@@ -133,6 +148,29 @@ describe('the writes of one id', () => {
       await users.put('1', { email: 'a' });
       await Promise.all([60_000, 60_000, null].map((ttlMs) => users.setTtl('1', ttlMs)));
       expect((await users.get('1'))?.stored.leaseId).toBe(0);
+    }));
+
+  test('wait for an earlier change of the TTL, until their timeout', async () => {
+    await using cluster = await testCluster({ nodes: 1 });
+    const kv = cluster.client();
+    const users = indexedUsers(kv);
+    await users.put('1', { email: 'a' });
+    const setTtl = kv.setTtl.bind(kv);
+    vi.spyOn(kv, 'setTtl').mockImplementation((...given) => kv.clock.sleep(1_000).then(() => setTtl(...given)));
+    const renewal = users.setTtl('1', 60_000);
+    expect(await errorOf(users.delete('1', { timeoutMs: 100 }))).toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
+    await Promise.all([renewal, users.put('1', { email: 'b' })]);
+    expect((await users.get('1'))?.stored).toMatchObject({ version: 3, leaseId: 0 });
+  });
+
+  test('share no read that has not checked their guard', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      const held = await kv.lock('lock');
+      const lost = { key: held.key, token: held.token + 1 };
+      const guards = [undefined, undefined, lost, held, held, lost, held];
+      const results = await Promise.allSettled(guards.map((guard) => users.delete('1', { guard })));
+      expect(results.map(({ status }) => status === 'rejected')).toEqual(guards.map((guard) => guard === lost));
     }));
 
   test('share no read across a write', () =>
@@ -166,7 +204,7 @@ describe('the writes of one id', () => {
     }));
 
   test('stop waiting at a timeout, an abort, the limit of the queue and close', async () => {
-    await using cluster = await testCluster({ nodes: 1, roundTripMs: 100 });
+    await using cluster = await testCluster({ roundTripMs: 100 });
     const kv = cluster.client();
     const users = indexedUsers(kv);
     const controller = new AbortController();

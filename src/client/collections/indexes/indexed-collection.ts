@@ -172,12 +172,11 @@ export class IndexedCollectionClient<
     const { plain, writeQueues } = this.#source;
     const key = check.checkKey(this.#source.keyOf(id));
     const given = check.checkOptions(options, 'setTtl');
-    const { timeoutMs, signal, ifRevision } = given;
-    const repeatable = ifRevision === undefined ? `setTtl ${check.describeArgument(ttlMs)}` : undefined;
-    return writeQueues.run({ operation: 'setTtl', key, bytes: 0, repeatable, timeoutMs, signal }, (turn) => {
-      turn.queue.onSending();
-      return plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() });
-    });
+    const { timeoutMs, signal } = given;
+    const ttlChange = ttlMs === null ? 'remove' : 'set';
+    return writeQueues.run({ operation: 'setTtl', key, bytes: 0, ttlChange, timeoutMs, signal }, (turn) =>
+      plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() }),
+    );
   }
 
   async getBy(

@@ -1,7 +1,9 @@
 // Runs the change of one indexed record once it has its turn: as a transaction or, if it changes nothing, on a shared read.
 
 import { fromByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
 import type { Kvorum } from '../../api.js';
+import { checkGuard } from '../../arguments.js';
 import { Entry } from '../../entry.js';
 import type { GetResult, WriteOptions } from '../../options.js';
 import type { TransactionScope, TransactResult } from '../../transactions/types.js';
@@ -19,27 +21,38 @@ export interface RecordChange<T> {
 export async function runChange<T>(
   client: Kvorum,
   write: QueuedWrite,
-  { queue, position, timeLeftMs }: WriteTurn,
+  { queue, position, timeLeftMs, waitForTtlChanges }: WriteTurn,
   { signal, guard }: WriteOptions,
   change: RecordChange<T>,
 ): Promise<TransactResult<T>> {
   const { key } = write;
-  // Only a commit checks a guard.
-  if (guard === undefined && queue.maySkip(position)) {
+  if (queue.maySkip(position)) {
+    const checked = checkGuard(guard);
+    const guardId = checked && `${checked.createRevision} ${checked.key}`;
     const read = (): Promise<GetResult> =>
-      client.getWithRevision(fromByteString(key), { consistency: 'linearizable', timeoutMs: timeLeftMs(), signal });
+      readRecord(client, fromByteString(key), { timeoutMs: timeLeftMs(), signal, guard });
     // If the read fails, the transaction reports the cause as an error of the write.
-    const shared = await queue.shareRead(position, read).catch(() => undefined);
+    const shared = await queue.shareRead(position, guardId, read).catch(() => undefined);
     // Each caller gets bytes of its own.
     const skipped = shared && change.trySkip(shared.entry && new Entry({ ...shared.entry, key }));
     if (shared !== undefined && skipped !== undefined) return { result: skipped.result, revision: shared.revision };
   }
+  if (queue.isBlockedByTtlChanges()) await waitForTtlChanges();
   queue.onSending();
   try {
     const outcome = await client.transactWithRevision(change.run, { timeoutMs: timeLeftMs(), signal, guard });
     if (change.wasSkipped(outcome.result)) queue.onSkipped();
     return outcome;
   } catch (error) {
+    // The functions of the next updates may throw too. A shared read would not reveal a duplicate.
+    if (!KvorumError.is(error, 'CONFLICT')) queue.onSkipped();
     throw asErrorOfWrite(error, write);
   }
+}
+
+async function readRecord(client: Kvorum, key: Uint8Array, { guard, ...options }: WriteOptions): Promise<GetResult> {
+  if (guard === undefined) return client.getWithRevision(key, { ...options, consistency: 'linearizable' });
+  // Only a commit checks a guard.
+  const { results, revision } = await client.txn({ success: [{ get: key }] }, { ...options, guard });
+  return { entry: results[0]?.entry, revision };
 }

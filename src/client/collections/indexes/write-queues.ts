@@ -10,7 +10,7 @@ import { refusalError } from '../../engine/failures.js';
 import { queuedUpdateCallsMax } from '../../engine/limits.js';
 import type { CallOptions } from '../../options.js';
 import { timeLeftMs, WaitScope } from '../../wait-scope.js';
-import { WriteQueue } from './write-queue.js';
+import { WriteQueue, type TtlChange } from './write-queue.js';
 
 export interface QueuedWrite extends CallOptions {
   /** Names the call in errors. */
@@ -18,8 +18,8 @@ export interface QueuedWrite extends CallOptions {
   readonly key: ByteString;
   /** The size of the value that the write holds while it waits. */
   readonly bytes: number;
-  /** Consecutive writes with the same text have the same effect in any order, and run together. */
-  readonly repeatable?: string | undefined;
+  /** Set if the write changes only the record's TTL. */
+  readonly ttlChange?: TtlChange;
 }
 
 /** What a write gets when it may run. */
@@ -27,6 +27,8 @@ export interface WriteTurn {
   readonly queue: WriteQueue;
   readonly position: number;
   timeLeftMs(): number;
+  /** Resolves when the running changes of the TTL have ended. There must be some. */
+  waitForTtlChanges(): Promise<void>;
 }
 
 const waitingBytesMax = 256 * 1_048_576;
@@ -44,24 +46,35 @@ export class WriteQueues {
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
-  /** Calls `send` when the earlier writes of the key have ended. */
+  /** Calls `send` when the earlier writes of the key have ended or, if they only change its TTL, have begun. */
   async run<T>(write: QueuedWrite, send: (turn: WriteTurn) => Promise<T>): Promise<T> {
-    const { key, operation } = write;
+    const { key, operation, ttlChange } = write;
     const timeoutMs = check.checkTimeout(write.timeoutMs, this.#defaultTimeoutMs);
     const deadlineMs = this.#engine.nowMs() + timeoutMs;
     const queue = this.#queuesByKey.get(key) ?? new WriteQueue();
     this.#queuesByKey.set(key, queue);
     const position = queue.takePosition();
-    const mustWait = !queue.tryStart(write.repeatable);
-    if (mustWait) {
-      const error = this.#findLimitError(write) ?? (await this.#wait(queue, write, timeoutMs));
+    let hasWaited = false;
+    const leftMs = (): number => (hasWaited ? timeLeftMs(deadlineMs, this.#engine.nowMs()) : timeoutMs);
+    const waitAmong = async (waiters: Set<() => void>): Promise<void> => {
+      hasWaited = true;
+      const error = this.#findLimitError(write) ?? (await this.#wait(waiters, write, timeoutMs, deadlineMs));
       if (error !== undefined) throw withKeyContext(operation, key, error);
-    }
-    const leftMs = (): number => (mustWait ? timeLeftMs(deadlineMs, this.#engine.nowMs()) : timeoutMs);
+    };
+    const waitForTtlChanges = (): Promise<void> => waitAmong(queue.ttlWaiters);
+    if (!queue.tryTakeTurn()) await waitAmong(queue.waiters);
+    let hasTurn = true;
     try {
-      return await send({ queue, position, timeLeftMs: leftMs });
+      if (ttlChange !== undefined) {
+        if (queue.isBlockedByTtlChanges(ttlChange)) await waitForTtlChanges();
+        queue.onTtlChangeStarted(ttlChange);
+        queue.passTurn();
+        hasTurn = false;
+      }
+      return await send({ queue, position, timeLeftMs: leftMs, waitForTtlChanges });
     } finally {
-      queue.onEnded();
+      if (hasTurn) queue.passTurn();
+      else queue.onTtlChangeEnded();
       if (queue.isIdle) this.#queuesByKey.delete(key);
     }
   }
@@ -73,8 +86,13 @@ export class WriteQueues {
   }
 
   /** Resolves with `undefined` when the write may run, or with the error that ended its wait. */
-  #wait({ waiters }: WriteQueue, write: QueuedWrite, timeoutMs: number): Promise<KvorumError | undefined> {
-    const { signal, bytes, repeatable } = write;
+  #wait(
+    waiters: Set<() => void>,
+    write: QueuedWrite,
+    timeoutMs: number,
+    deadlineMs: number,
+  ): Promise<KvorumError | undefined> {
+    const { signal, bytes } = write;
     const engine = this.#engine;
     const scope = new WaitScope();
     const errorOf = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', what: string, cause?: unknown): KvorumError =>
@@ -82,7 +100,7 @@ export class WriteQueues {
         cause,
       });
     scope.endOnAbort(check.checkSignal(signal), (cause) => errorOf('ABORTED', 'the call was aborted', cause));
-    const cancelDeadline = engine.setDeadline(engine.nowMs() + timeoutMs, (isClosed) =>
+    const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) =>
       scope.stop(isClosed ? errorOf('CLOSED', 'the client was closed') : errorOf('TIMEOUT', `${timeoutMs} ms passed`)),
     );
     return new Promise((resolve) => {
@@ -95,7 +113,7 @@ export class WriteQueues {
         engine.endCallerWait();
         resolve(error);
       };
-      waiters.set(end, repeatable);
+      waiters.add(end);
       this.#waiterCount++;
       this.#waitingBytes += bytes;
       engine.beginCallerWait();
