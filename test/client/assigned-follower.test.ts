@@ -58,7 +58,7 @@ function createClient() {
     return clock.nowMs - startMs;
   };
   const stall = () => [read({ followerMs: 5_000 }), read()];
-  return { read, waitForFollower, stall, clock };
+  return { read, waitForFollower, stall, clock, follower };
 }
 
 test('the client leaves after three slow gets in a row, but not after two', () => {
@@ -97,6 +97,32 @@ test('large ranges stay on a follower if the leader is as slow', () => {
   const large = { kind: 'range', followerMs: 400, leaderMs: 400 };
   for (let count = 0; count < 10; count++) waitForFollower(large);
   expect(new Set(Array.from({ length: 20 }, () => read(large)))).toEqual(new Set(['follower']));
+});
+
+test('a rare large count among small ranges does not drive the client from a healthy follower', () => {
+  const { read } = createClient();
+  const served = Array.from({ length: 200_000 }, (_, at) =>
+    read(at % 777 === 776 ? { kind: 'count', followerMs: 300, leaderMs: 300 } : { kind: 'range' }),
+  );
+  expect(served.filter((nodeId) => nodeId === 'follower').length / served.length).toBeGreaterThan(0.8);
+});
+
+test('a range that stalled on the leader minutes ago does not excuse slow ranges on the follower', () => {
+  const { read, waitForFollower, clock } = createClient();
+  expect(read({ kind: 'range', leaderMs: 5_000 })).toBe('leader');
+  for (let count = 0; count < 30; count++) read({ kind: 'range', level: 13 });
+  clock.nowMs += 300_000;
+  waitForFollower();
+  expect([read({ kind: 'range', followerMs: 1_000 }), read()]).toEqual(['follower', 'leader']);
+});
+
+test('a client that sends only ranges leaves a follower whose link has become slow', () => {
+  const { read, waitForFollower, follower, clock } = createClient();
+  waitForFollower({ kind: 'range' });
+  Object.assign(follower, { latencyMs: 41 });
+  const range = { kind: 'range', followerMs: 42 };
+  while (clock.nowMs < 61_000) read(range);
+  expect(new Set(Array.from({ length: 1_000 }, () => read(range)))).toEqual(new Set(['leader']));
 });
 
 test('a read that the follower is too old for goes to the leader', () => {

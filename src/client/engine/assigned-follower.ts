@@ -15,6 +15,8 @@ const slowGetsMax = 3;
 const pauseMsMin = 250;
 const pauseMsMax = 60_000;
 const stableAttemptMs = 30_000;
+/** Only gets reveal a slightly slower link, so a client that sends none compares the ping times again after this long. */
+const uncheckedMsMax = 60_000;
 
 interface Attempt<Node> {
   readonly node: Node;
@@ -45,7 +47,7 @@ export class AssignedFollower<Node extends ReadCandidate> {
     const attempt = (this.attempt ??= this.beginAttempt(nodes, nowMs));
     if (attempt === undefined) return undefined;
     const { node } = attempt;
-    if (!isEligibleForRead(node, request, nowMs) || isSlow(attempt, leader)) return this.pause(attempt, nowMs);
+    if (!isEligibleForRead(node, request, nowMs) || isSlow(attempt, leader, nowMs)) return this.pause(attempt, nowMs);
     if (!attempt.isAccepted) {
       if (attempt.pingCount > 0 && (node.isAwaitingPong || leader.isAwaitingPong)) return undefined;
       if (attempt.pingCount === 0 || node.latencyMs > leader.latencyMs + extraDistanceMsMax) {
@@ -56,6 +58,9 @@ export class AssignedFollower<Node extends ReadCandidate> {
       }
       attempt.isAccepted = true;
       attempt.checkedAtMs = nowMs;
+    } else if (nowMs - attempt.checkedAtMs >= uncheckedMsMax) {
+      this.attempt = undefined;
+      return undefined;
     }
     return request.traits.requiredFormatLevel(request.request) <= node.formatLevelMax ? node : undefined;
   }
@@ -82,11 +87,11 @@ export class AssignedFollower<Node extends ReadCandidate> {
  * Counts the follower's latest get. It is compared with the leader's gets from before the move, so the relief that
  * the move brings the leader does not draw the client back.
  */
-function isSlow(attempt: Attempt<ReadCandidate>, leader: ReadCandidate): boolean {
+function isSlow(attempt: Attempt<ReadCandidate>, leader: ReadCandidate, nowMs: number): boolean {
   const { sampledAtMs, lastSampleMs } = attempt.node.readStats;
   if (sampledAtMs > attempt.checkedAtMs) {
     attempt.checkedAtMs = sampledAtMs;
     attempt.slowGetCount = isSlower(lastSampleMs, leader.readStats.readLatencyMs) ? attempt.slowGetCount + 1 : 0;
   }
-  return attempt.slowGetCount >= slowGetsMax || attempt.node.readStats.hasSlowerScansThan(leader.readStats);
+  return attempt.slowGetCount >= slowGetsMax || attempt.node.readStats.hasSlowerScansThan(leader.readStats, nowMs);
 }

@@ -60,7 +60,7 @@ export class ReadRouter<Node extends ReadCandidate> {
       const isQuicker =
         preferredFollower.readStats.sampleCount > 0 &&
         preferredFollower.readStats.readLatencyMs < dropFollowerLatencyRatio * leader.readStats.readLatencyMs &&
-        !preferredFollower.readStats.hasSlowerScansThan(leader.readStats);
+        !preferredFollower.readStats.hasSlowerScansThan(leader.readStats, nowMs);
       const isSampleRecent = nowMs - preferredFollower.readStats.sampledAtMs < latencySampleAgeMsMax;
       if (!isQuicker || !isSampleRecent || !isEligibleForRead(preferredFollower, request, nowMs))
         this.preferredFollower = undefined;

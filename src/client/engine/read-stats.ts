@@ -10,6 +10,7 @@ import type { PendingRequest, SentRequest } from './pending-request.js';
 const quickScanMsMax = 25;
 /** A get that takes this long has probably waited for the disk. Quick gets of cached keys must not hide it. */
 const stalledGetMsMin = 500;
+const peakHalfLifeMs = 60_000;
 
 export class ReadStats {
   /** How many `nearest` reads this node received recently. */
@@ -29,6 +30,9 @@ export class ReadStats {
   sampledAtMs = -Infinity;
   /** Like `scanLatencyMs`, but without stalled gets and abandoned reads, which a leader also has during an election. */
   private usualScanMs = 0;
+  /** The fading peak of `usualScanMs`, which remembers a rare large scan after many small ones. */
+  private peakScanMs = 0;
+  private peakAtMs = -Infinity;
   private readonly context: EngineContext;
   private laggingUntilMs = -Infinity;
 
@@ -42,6 +46,7 @@ export class ReadStats {
     this.readLatencyMs = 0;
     this.scanLatencyMs = 0;
     this.usualScanMs = 0;
+    this.peakScanMs = 0;
     this.sampleCount = 0;
   }
 
@@ -57,7 +62,13 @@ export class ReadStats {
     const tookMs = nowMs - request.sentAtMs;
     const isGet = isLatencySample(request);
     if (!isGet || tookMs >= stalledGetMsMin) this.scanLatencyMs = smooth(this.scanLatencyMs, tookMs);
-    if (!isGet) this.usualScanMs = smooth(this.usualScanMs, tookMs);
+    if (!isGet) {
+      this.usualScanMs = smooth(this.usualScanMs, tookMs);
+      if (this.usualScanMs >= this.fadedPeakScanMs(nowMs)) {
+        this.peakScanMs = this.usualScanMs;
+        this.peakAtMs = nowMs;
+      }
+    }
     if (!isGet || request.sentAtMs < this.sampledAtMs) return;
     this.readLatencyMs = this.sampleCount++ === 0 ? tookMs : smooth(this.readLatencyMs, tookMs);
     this.lastSampleMs = tookMs;
@@ -74,8 +85,9 @@ export class ReadStats {
    * Whether this follower's scans are much slower than the leader's were. Scans differ in size, so this can be wrong,
    * which only returns the reads to the leader for a while.
    */
-  hasSlowerScansThan(leader: ReadStats): boolean {
-    return isSlower(this.scanLatencyMs, Math.max(quickScanMsMax, leader.usualScanMs, leader.readLatencyMs));
+  hasSlowerScansThan(leader: ReadStats, nowMs: number): boolean {
+    const usualMs = Math.max(quickScanMsMax, leader.usualScanMs, leader.readLatencyMs);
+    return isSlower(this.scanLatencyMs, usualMs) && isSlower(this.scanLatencyMs, leader.fadedPeakScanMs(nowMs));
   }
 
   /** Records that the node served the request, or rejected it as temporarily unavailable. */
@@ -88,6 +100,11 @@ export class ReadStats {
 
   canServe(request: PendingRequest, nowMs: number): boolean {
     return !request.needsSeenRevision || this.laggingUntilMs <= nowMs;
+  }
+
+  private fadedPeakScanMs(nowMs: number): number {
+    // Whole halvings are exact on every Node, which the simulator's determinism needs.
+    return this.peakScanMs / 2 ** Math.floor((nowMs - this.peakAtMs) / peakHalfLifeMs);
   }
 }
 
