@@ -11,6 +11,7 @@ import {
 } from '../../src/cli/doctor/observation.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
+import { formatLimitWarning } from '../../src/wire/clients/limit-warning.js';
 
 type Values = Record<string, number>;
 
@@ -302,6 +303,18 @@ test('all advice on an unreachable member begins with the network', () => {
 test('a check without data is skipped, not passed', () => {
   const { checks } = diagnose(observationWith({ all: { diskFreeBytes: undefined as never } }));
   expect(checks.find(({ name }) => name === 'disk-space')?.status).toBe('skipped');
+});
+
+test('a limit that is nearly reached is advisory, unlike the warnings around it', () => {
+  const usage = { used: 1, limit: 1, scope: 'a user', setting: 'its limits' };
+  const near = (['watches', 'connections'] as const).map((kind) => formatLimitWarning(kind, usage));
+  const diagnoseWith = (...warnings: string[]) => diagnose(observationWith({ node: { trouble: warnings.join('; ') } }));
+  const advisories = near.map((text) => ({ message: `it reports: ${text}`, advisory: true }));
+  expect(diagnoseWith(...near)).toMatchObject({ status: 'ok', findings: advisories });
+  expect(diagnoseWith('first', ...near, 'last')).toMatchObject({
+    status: 'warning',
+    findings: [{ message: 'it reports: first; last' }, ...advisories],
+  });
 });
 
 test("a node's text cannot add lines or terminal codes", () => {

@@ -3,6 +3,7 @@
 
 import { describeLink } from '../../base/failure-tolerance.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
+import { splitLimitWarnings } from '../../wire/clients/limit-warning.js';
 import { listMissingLinks } from '../member-links.js';
 import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';
@@ -200,10 +201,14 @@ export function checkWarnings({ nodes }: ClusterObservation): CheckResult {
       const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
       problems.push(criticalProblem(`the members have diverged: ${difference}`, advice));
     }
-    if (trouble !== '')
-      problems.push(
-        warningProblem(`it reports: ${trouble}`, "If no other finding explains this, read the node's log."),
-      );
+    const { nearLimits, others } = splitLimitWarnings(trouble);
+    if (others !== '')
+      problems.push(warningProblem(`it reports: ${others}`, "If no other finding explains this, read the node's log."));
+    // A limit may fit its service exactly, which must not fail a deployment's check.
+    for (const warning of nearLimits) {
+      const advice = 'Unless this is intended, find the leak or raise the limit.';
+      problems.push({ ...warningProblem(`it reports: ${warning}`, advice), advisory: true });
+    }
     return { measurement: problems.length === 0 ? 'none' : 'some', problems };
   });
 }

@@ -1,17 +1,13 @@
 // Warns in the status, the log and the metrics before watches or connections reach one of a node's limits.
 
 import type { Clock, EventReporter, TimerHandle, Timers } from '../../base/env.js';
+import { formatLimitWarning, type LimitFigures } from '../../wire/clients/limit-warning.js';
 import type { NodeEvent } from '../events.js';
 import { warningRatio } from '../resources/table-usage.js';
 import type { Holding, HoldingKind } from './inspector.js';
 import { usageName } from './meter.js';
 
-export interface LimitUsage {
-  readonly used: number;
-  readonly limit: number;
-  /** What the limit applies to, such as `this node`. It names no user, because any user may read the status. */
-  readonly scope: string;
-  readonly setting: string;
+export interface LimitUsage extends LimitFigures {
   /** The user or address that the limit applies to, unless it is the node's. */
   readonly holder?: { readonly user?: string; readonly address?: string };
 }
@@ -46,7 +42,7 @@ export class LimitMonitor {
     const near = kinds.flatMap((kind) => {
       const usage = this.highestUsage(kind);
       if (usage === undefined || ratioOf(usage) < warningRatio) return [];
-      return `${kind} use ${usage.used} of the ${usage.limit} that ${usage.scope} may have (${usage.setting}); at the limit, new ones are refused; kvorum top --sort ${kind} shows who has them`;
+      return formatLimitWarning(kind, usage);
     });
     return near.join('; ');
   }
