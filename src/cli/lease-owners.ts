@@ -6,6 +6,9 @@ import { inspectionMethod, type LeaseOwner } from '../client/usage/inspection.js
 
 export type LeaseOwners = ReadonlyMap<number, LeaseOwner>;
 
+/** A lookup waits for every node. Where the owner is only an addition to the output, a hung node must not delay it for long. */
+export const ownerLookupTimeoutMs = 1_000;
+
 /** For output that is useful without owners: it has none if the caller is not root, or the nodes are too old. */
 export async function tryReadOwners(
   client: KvorumClient,

@@ -3,12 +3,9 @@
 import type { KvorumClient } from '../../client/index.js';
 import { markHolders, type MarkedContender } from '../../client/recipes/holders.js';
 import { readWaitQueue } from '../../client/recipes/wait-queue.js';
-import { describeOwner, ownerColumns, tryReadOwners } from '../lease-owners.js';
+import { describeOwner, ownerColumns, ownerLookupTimeoutMs, tryReadOwners } from '../lease-owners.js';
 import type { ClientFlags } from '../terminal/options.js';
 import { alignColumns, printMessage, writeJson, writeLine } from '../terminal/output.js';
-
-/** The command has already failed, and its caller is waiting for the error. */
-const ownerLookupTimeoutMs = 1_000;
 
 async function readContenders(client: KvorumClient, name: string, timeoutMs: number): Promise<MarkedContender[]> {
   const { contenders } = await readWaitQueue(client, `${name}/`, { timeoutMs });

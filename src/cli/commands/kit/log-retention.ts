@@ -2,7 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
-import type { Kvorum } from '../../../client/index.js';
+import { KvorumError, type Kvorum } from '../../../client/index.js';
 import { countDue, type DueCounts } from '../../../kit/log/due.js';
 import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
 import { checkRetentionMs, checkWithinKeepMs, writeRetention } from '../../../kit/log/retention-setting.js';
@@ -64,7 +64,9 @@ function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-function describeDue({ events, streams, more }: DueCounts): string {
+function describeDue(due: DueCounts | KvorumError): string {
+  if (due instanceof KvorumError) return `what is due for deletion could not be counted (${due.message})`;
+  const { events, streams, more } = due;
   if (events + streams === 0 && !more) return 'nothing is due for deletion now';
   const counts = `${formatCount(events, 'published event')} and ${formatCount(streams, 'finished stream')}`;
   return `${more ? 'at least ' : ''}${counts} are due for deletion now`;
@@ -88,14 +90,18 @@ async function showOrSetRetention(
     const json = { retentionMs: retentionMs === Infinity ? null : retentionMs };
     if (wantedMs === undefined && !flags.dryRun) return writeRow(flags, json, [formatRetention(retentionMs)]);
     checkWithinKeepMs(keys, about, retentionMs);
-    const due = await countDue(client, keys, about, retentionMs);
+    const due = await countDue(client, keys, about, retentionMs).catch((error: unknown) => {
+      // Setting the retention needs no right to read the events.
+      if (flags.dryRun || !(error instanceof KvorumError)) throw error;
+      return error;
+    });
     const earlier =
       retentionMs === retentionMsOf(about) ? '' : ` instead of ${describeRetention(retentionMsOf(about))}`;
     const effect = `its events ${describeRetention(retentionMs)}${earlier}; ${describeDue(due)}`;
     if (flags.dryRun)
       return writeRow(flags, { ...json, dryRun: true, due }, [`dry run: ${prefix} would keep ${effect}`]);
     printMessage(escapeControls(`${prefix} will keep ${effect}`));
-    if (due.events + due.streams > 0)
+    if (due instanceof KvorumError || due.events + due.streams > 0)
       printMessage(
         'if that is a mistake, set the right retention, and then run kvorum log untrim while the history lasts',
       );

@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { KvorumClient } from '../../../client/index.js';
 import type { LeaseOwner } from '../../../client/usage/inspection.js';
 import { TaskKeys } from '../../../kit/task/stored/layout.js';
-import { tryReadOwners } from '../../lease-owners.js';
+import { ownerLookupTimeoutMs, tryReadOwners } from '../../lease-owners.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
 import { writeRow } from './shared.js';
@@ -40,5 +40,6 @@ export async function findWorkerOwner(
 ): Promise<LeaseOwner | undefined> {
   const registration = await client.get(new TaskKeys(prefix).workers + workerId);
   if (registration === undefined) return undefined;
-  return (await tryReadOwners(client, [registration.leaseId], timeoutMs)).get(registration.leaseId);
+  const owners = await tryReadOwners(client, [registration.leaseId], Math.min(timeoutMs, ownerLookupTimeoutMs));
+  return owners.get(registration.leaseId);
 }
