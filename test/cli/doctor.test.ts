@@ -11,7 +11,7 @@ import {
 } from '../../src/cli/doctor/observation.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
-import { formatLimitWarning } from '../../src/wire/clients/limit-warning.js';
+import { formatLimitWarning } from '../../src/base/limit-warning.js';
 
 type Values = Record<string, number>;
 

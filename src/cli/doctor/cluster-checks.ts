@@ -3,7 +3,7 @@
 
 import { describeLink } from '../../base/failure-tolerance.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
-import { splitLimitWarnings } from '../../wire/clients/limit-warning.js';
+import { splitLimitWarnings } from '../../base/limit-warning.js';
 import { listMissingLinks } from '../member-links.js';
 import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';

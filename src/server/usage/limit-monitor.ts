@@ -1,7 +1,7 @@
 // Warns in the status, the log and the metrics before watches or connections reach one of a node's limits.
 
 import type { Clock, EventReporter, TimerHandle, Timers } from '../../base/env.js';
-import { formatLimitWarning, type LimitFigures } from '../../wire/clients/limit-warning.js';
+import { formatLimitWarning, type LimitFigures } from '../../base/limit-warning.js';
 import type { NodeEvent } from '../events.js';
 import { warningRatio } from '../resources/table-usage.js';
 import type { Holding, HoldingKind } from './inspector.js';
