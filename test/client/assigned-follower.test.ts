@@ -141,4 +141,8 @@ test('the pause doubles after each failed attempt, and starts anew after a long 
   expect([pauseAfterStall(), pauseAfterStall(), pauseAfterStall()]).toEqual([250, 500, 1_000]);
   clock.nowMs += 30_000;
   expect(pauseAfterStall()).toBe(250);
+  // This attempt ends because its pings are compared again.
+  clock.nowMs += 60_000;
+  waitForFollower();
+  expect(pauseAfterStall()).toBe(250);
 });

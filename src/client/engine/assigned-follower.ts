@@ -59,6 +59,7 @@ export class AssignedFollower<Node extends ReadCandidate> {
       attempt.isAccepted = true;
       attempt.checkedAtMs = nowMs;
     } else if (nowMs - attempt.checkedAtMs >= uncheckedMsMax) {
+      this.pauseMs = 0;
       this.attempt = undefined;
       return undefined;
     }

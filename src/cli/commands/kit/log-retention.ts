@@ -91,7 +91,7 @@ async function showOrSetRetention(
     if (wantedMs === undefined && !flags.dryRun) return writeRow(flags, json, [formatRetention(retentionMs)]);
     checkWithinKeepMs(keys, about, retentionMs);
     const due = await countDue(client, keys, about, retentionMs).catch((error: unknown) => {
-      // Setting the retention needs no right to read the events.
+      // The count is only information. It can time out, and needs rights that setting the retention does not.
       if (flags.dryRun || !(error instanceof KvorumError)) throw error;
       return error;
     });

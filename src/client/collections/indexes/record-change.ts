@@ -44,8 +44,8 @@ export async function runChange<T>(
     if (change.wasSkipped(outcome.result)) queue.onSkipped();
     return outcome;
   } catch (error) {
-    // The functions of the next updates may throw too. A shared read would not reveal a duplicate.
-    if (!KvorumError.is(error, 'CONFLICT')) queue.onSkipped();
+    // The functions of the next updates may throw too. A shared read would not reveal the store's own refusals.
+    if (!KvorumError.is(error)) queue.onSkipped();
     throw asErrorOfWrite(error, write);
   }
 }
