@@ -44,8 +44,17 @@ ${service}
 if (typeof startServer !== 'function') throw new Error('kvorum/server is empty');
 `;
 const required = withServer.replace(/^import (.*) from (.*);$/gm, 'const $1 = require($2);');
-const jestTest = `${imports}${use}
+const jestTest = `${imports}import { explore } from 'kvorum/testing';${use}
 test('it works', main, 120_000);
+test('explore finds a bug, and names its line', async () => {
+  const error = await explore(async (world) => {
+    const call = world.service('shop', (kv) => ({ sell: () => kv.increment('sold') }));
+    await call((shop) => shop.sell());
+    if ((await world.kv.get('sold'))?.text() !== '1') throw new Error('sold twice');
+  }).catch((reason) => reason);
+  const story = String(error?.message);
+  if (!story.includes('sold twice') || !/increment.*service[.]test[.]ts:[0-9]+/.test(story)) throw new Error(story);
+}, 120_000);
 `;
 
 const compilerOptions = { strict: true, target: 'ES2022', types: ['node'], outDir: 'out' };

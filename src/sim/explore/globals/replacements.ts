@@ -1,8 +1,6 @@
-// Lists the global functions that a scenario gets in virtual form: clocks, timers and randomness.
+// Lists the global functions that a scenario gets in virtual form: clocks, timers and randomness. Node's modules are
+// not imported, because a namespace cannot be changed, and ts-jest has no default import without an option.
 
-import crypto from 'node:crypto';
-import timers from 'node:timers';
-import timerPromises from 'node:timers/promises';
 import { toHex } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { Host } from './host.js';
@@ -45,6 +43,8 @@ function clearTimer(host: Host, [handle]: [unknown], callReal: () => unknown): v
 }
 
 function timerReplacements(): Replacement[] {
+  const timers = process.getBuiltinModule('node:timers');
+  const timerPromises = process.getBuiltinModule('node:timers/promises');
   const { scheduler } = timerPromises;
   return [
     ...[globalThis, timers].flatMap((owner): Replacement[] => [
@@ -116,6 +116,7 @@ function randomInt({ random }: Host, parameters: [number, number?], callReal: ()
 }
 
 function randomReplacements(): Replacement[] {
+  const crypto = process.getBuiltinModule('node:crypto');
   return [
     { owner: Math, name: 'random', call: (host) => host.random.fraction() },
     { owner: crypto, name: 'randomUUID', call: randomUuid },

@@ -1,7 +1,5 @@
 // Finds the user's source lines in a stack, which leaves out kvorum, Node and installed packages.
 
-import { fileURLToPath } from 'node:url';
-
 export interface CallSite {
   /** The innermost lines of the user's code, each as `file:line`. There is at least one. */
   readonly lines: readonly string[];
@@ -13,47 +11,65 @@ type Frame = Pick<NodeJS.CallSite, 'getFileName' | 'getLineNumber'>;
 
 const framesMax = 30;
 const linesMax = 3;
-const packageUrl = new URL('../../../', import.meta.url);
-/** A test runner may name files by their paths, with either separator. */
-const packageDirectories = [packageUrl.href, ...(packageUrl.protocol === 'file:' ? [toPath(packageUrl)] : [])];
+/** The path of this file within the package's code. In a bundle it does not match, so the whole bundle counts as kvorum. */
+const ownPathPattern = /sim\/explore\/requests\/call-sites\.[jt]s$/;
+let packageDirectories: readonly string[] | undefined;
 
-function toPath(url: URL): string {
-  return fileURLToPath(url).replaceAll('\\', '/');
+/**
+ * Reads this file's name from a stack, with and without source maps. The module's URL would not do, because Jest and
+ * bundlers cannot compile it to CommonJS.
+ */
+function findPackageDirectories(): string[] {
+  const ownFrames = [false, true].flatMap((isMapped) => captureFrames(isMapped, captureFrames).slice(0, 1));
+  return ownFrames.map((frame) => fileOf(frame).replace(ownPathPattern, '')).filter((directory) => directory !== '');
+}
+
+function fileOf(frame: Frame): string {
+  return (frame.getFileName() ?? '').replaceAll('\\', '/');
 }
 
 /** `isForStory` applies source maps, which is too slow for the runs of the search. */
 export function captureCallSite(isForStory: boolean): CallSite | undefined {
+  return findUserLines(captureFrames(isForStory, captureCallSite));
+}
+
+export function parseStack(stack: unknown): CallSite | undefined {
+  return findUserLines(parseFrames(stack));
+}
+
+/** Returns the frames of the callers of `callee`. */
+function captureFrames(isMapped: boolean, callee: (...args: never[]) => unknown): Frame[] {
   const { stackTraceLimit } = Error;
   const prepareStackTrace: unknown = Reflect.get(Error, 'prepareStackTrace');
   const holder: { stack?: string | Frame[] } = {};
   Error.stackTraceLimit = framesMax;
-  if (!isForStory) Error.prepareStackTrace = (_error, frames) => frames;
+  if (!isMapped) Error.prepareStackTrace = (_error, frames) => frames;
   try {
-    Error.captureStackTrace(holder, captureCallSite);
+    Error.captureStackTrace(holder, callee);
     const { stack } = holder;
-    return Array.isArray(stack) ? findUserLines(stack) : parseStack(stack);
+    return Array.isArray(stack) ? stack : parseFrames(stack);
   } finally {
     Error.stackTraceLimit = stackTraceLimit;
     Reflect.set(Error, 'prepareStackTrace', prepareStackTrace);
   }
 }
 
-export function parseStack(stack: unknown): CallSite | undefined {
-  const frames = String(stack)
+function parseFrames(stack: unknown): Frame[] {
+  return String(stack)
     .split('\n')
-    .map((text): Frame => {
-      const [, file = null, line] = /^\s+at (?:async )?(?:[^(]* \()?(.+):(\d+):\d+\)?$/.exec(text) ?? [];
-      return { getFileName: () => file, getLineNumber: () => Number(line) };
+    .flatMap((text): Frame[] => {
+      const [, file, line] = /^\s+at (?:async )?(?:[^(]* \()?(.+):(\d+):\d+\)?$/.exec(text) ?? [];
+      return file === undefined ? [] : [{ getFileName: () => file, getLineNumber: () => Number(line) }];
     });
-  return findUserLines(frames);
 }
 
 /** Reads the line numbers of the user's frames only, because V8 computes each on demand. */
 function findUserLines(frames: readonly Frame[]): CallSite | undefined {
+  packageDirectories ??= findPackageDirectories();
   const lines: string[] = [];
   let isThroughKit = false;
   for (const frame of frames) {
-    const file = (frame.getFileName() ?? '').replaceAll('\\', '/');
+    const file = fileOf(frame);
     if (file === '' || file.startsWith('node:') || file.includes('<anonymous>')) continue;
     const directory = packageDirectories.find((candidate) => file.startsWith(candidate));
     if (directory !== undefined) isThroughKit ||= lines.length === 0 && file.startsWith('kit/', directory.length);
