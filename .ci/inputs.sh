@@ -17,7 +17,8 @@ code_of() {
   fi
   printf '%s\n' "${all_code[@]}"
   case $1 in
-    compose | systemd | kubernetes | endurance | toolchains) printf ':!%s\n' .github bench '*.test.ts' ;;
+    endurance) printf ':!%s\n' .github bench '*.test.ts' ;;
+    compose | systemd | kubernetes | toolchains) printf ':!%s\n' .github bench test/mutants '*.test.ts' ;;
     sweep | sweep-all | network | package-managers)
       printf ':!%s\n' .github bench test/mutants '*.slow.test.ts' '*.e2e.test.ts' 'test/e2e/*.test.ts'
       ;;

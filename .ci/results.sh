@@ -37,18 +37,23 @@ check_recording() {
 
 can_record() { check_recording && for_inputs "$1" is_unchanged; }
 
-# run_mutants COMMAND...: runs all mutants once for each version. After they have passed, it passes `--since` that commit.
+# run_mutants COMMAND...: runs all mutants once for each version. After a complete run, it selects only those that the
+# run did not kill and those that have changed since its commit.
 run_mutants() {
-  local record baseline
+  local record baseline='' unkilled='' selection=() status
   record=.kvorum/release/mutants-$(package_version).commit
-  baseline=$(cat "$record" 2>/dev/null)
-  if [ -n "$baseline" ] && [ "$baseline" != "$commit" ] && git merge-base --is-ancestor "$baseline" "$commit" 2>/dev/null; then
-    "$@" --since "$baseline"
-    return
+  [ -f "$record" ] && read -r baseline unkilled <"$record"
+  if [[ -n $baseline && ($baseline != "$commit" || -n $unkilled) ]] && git merge-base --is-ancestor "$baseline" "$commit" 2>/dev/null; then
+    selection=(--since "$baseline" ${unkilled:+--also "$unkilled"})
+  else
+    rm -f "$record"
   fi
-  rm -f "$record"
-  "$@" || return
-  if can_record mutants; then mkdir -p .kvorum/release && echo "$commit" >"$record"; fi
+  "$@" --save-unkilled "$scratch/unkilled" "${selection[@]}"
+  status=$?
+  if [ -f "$scratch/unkilled" ] && can_record mutants; then
+    mkdir -p .kvorum/release && echo "$commit $(cat "$scratch/unkilled")" >"$record"
+  fi
+  return "$status"
 }
 
 package_version() { node --print 'require("./package.json").version'; }

@@ -94,21 +94,41 @@ test.each([
   expect(release([], command).pending).toBe('second');
 });
 
-test('all mutants run until they have passed once for a version, and afterwards only those of later changes', () => {
-  const runMutants = (result: string): string => {
-    release(['second'], `runner() { echo "$*" >.kvorum/arguments; ${result}; }; mkdir -p .kvorum; run_mutants runner`);
-    return String(shell('cat .kvorum/arguments')).trim();
-  };
-  expect(runMutants('false')).toBe('');
+/** Returns the options that select the mutants. Without `unkilled`, the runner ends before it has a result. */
+function runMutants(unkilled?: string): string {
+  const ending = unkilled === undefined ? 'false' : `printf '${unkilled}' >"$2"; [ -z '${unkilled}' ]`;
+  const runner = `runner() { echo "\${*:3}" >.kvorum/arguments; ${ending}; }`;
+  const { status } = release(['second'], `${runner}; mkdir -p .kvorum; run_mutants runner`);
+  expect(status === 0).toBe(unkilled === '');
+  return String(shell('cat .kvorum/arguments')).trim();
+}
+
+const sinceHead = (): string => `--since ${String(shell('git rev-parse HEAD')).trim()}`;
+
+test('all mutants run until a run of this version is complete, and afterwards only those of later changes', () => {
+  expect(runMutants()).toBe('');
   shell(commitChange('src/code.ts'));
-  expect(runMutants('true')).toBe('');
-  const since = `--since ${String(shell('git rev-parse HEAD')).trim()}`;
-  for (const result of ['false', 'true', 'true']) {
+  expect(runMutants('')).toBe('');
+  const since = sinceHead();
+  for (const unkilled of [undefined, '']) {
     shell(commitChange('src/code.ts'));
-    expect(runMutants(result)).toBe(since);
+    expect(runMutants(unkilled)).toBe(since);
   }
+  expect(runMutants('')).toBe('');
   shell(`sed -i.log 's/"version": "/&1/' package.json && ${commitChange('src/code.ts')}`);
-  expect(runMutants('true')).toBe('');
+  expect(runMutants('')).toBe('');
+});
+
+test('a mutant that was not killed runs again until it is', () => {
+  expect(runMutants('M1,M2')).toBe('');
+  const since = sinceHead();
+  expect(runMutants()).toBe(`${since} --also M1,M2`);
+  expect(runMutants('M2')).toBe(`${since} --also M1,M2`);
+  shell(commitChange('src/code.ts'));
+  expect(runMutants('')).toBe(`${since} --also M2`);
+  const sinceFix = sinceHead();
+  shell(commitChange('src/code.ts'));
+  expect(runMutants('')).toBe(sinceFix);
 });
 
 test("the seeds depend on the simulator's modules, including its worker, and on no other source", () => {

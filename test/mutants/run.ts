@@ -2,9 +2,11 @@
 // mutant survives, is stale or has a broken patch, or if the unmutated build fails a seed; with 2 for invalid arguments; and with
 // 130 on Ctrl-C, after printing the results so far.
 //
-//   npm run mutants -- [--only M6,M9] [--since COMMIT] [--seeds 2000] [--first 1] [--workers 2] [--json] [--keep] [--anew]
+//   npm run mutants -- [--only M6,M9] [--since COMMIT [--also M6,M9]] [--seeds 2000] [--first 1] [--workers 2] [--json]
+//     [--keep] [--anew] [--save-unkilled FILE]
 //
-// `--since` selects the mutants whose source file or test file differs from that commit.
+// `--since` selects the mutants whose source file or test file differs from that commit, and `--also` adds to them.
+// After a complete run, `--save-unkilled` writes the mutants that made it fail to that file, as a value for `--also`.
 // Each mutant runs against the test that it names, or else starts with its seed from known-seeds.json.
 // `--keep` saves this run's seeds to that file. `--anew` ignores the file, to show how quickly new seeds kill
 // each mutant.
@@ -44,6 +46,8 @@ function readOptions() {
       options: {
         only: { type: 'string' },
         since: { type: 'string' },
+        also: text(''),
+        'save-unkilled': { type: 'string' },
         seeds: text('2000'),
         first: text('1'),
         workers: text(String(Math.min(2, availableParallelism()))),
@@ -72,7 +76,9 @@ function choose(only: string | undefined): readonly Mutant[] {
 function keepChanged(candidates: readonly Mutant[], since: string | undefined): readonly Mutant[] {
   if (since === undefined) return candidates;
   try {
-    return mutantsOfFiles(candidates, filesChangedSince(since));
+    const changed = new Set(mutantsOfFiles(candidates, filesChangedSince(since)));
+    const added = new Set(values.also.split(','));
+    return candidates.filter((mutant) => changed.has(mutant) || added.has(mutant.id));
   } catch {
     console.error(`--since must name a commit of this clone, not ${JSON.stringify(since)}`);
     process.exit(2);
@@ -157,8 +163,10 @@ function report(): void {
     console.log(`${killed.length} of ${results.length} killed${middle}; ${bad.length} need attention`);
   }
   if (values.keep) keepSeeds();
-  const isBad = bad.length > 0 || unsoundSeeds.length > 0;
-  process.exitCode = interrupted ? 130 : isBad ? 1 : 0;
+  const unkilled = results.filter((result) => result.verdict !== 'killed' || result.unsoundSeeds.length > 0);
+  const unkilledPath = values['save-unkilled'];
+  if (unkilledPath !== undefined && !interrupted) writeFileSync(unkilledPath, unkilled.map(({ id }) => id).join(','));
+  process.exitCode = interrupted ? 130 : unkilled.length > 0 ? 1 : 0;
 }
 
 function keepSeeds(): void {
