@@ -2,7 +2,7 @@
 
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import type { Kvorum, KvorumError, Lock } from '../../../src/client/index.js';
+import { KvorumError, type Kvorum, type Lock } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';
 import { testCluster } from '../../../src/sim/index.js';
 import { errorOf } from '../../errors.js';
@@ -106,6 +106,9 @@ describe('the writes of one id', () => {
     }));
 
   type Users = ReturnType<typeof indexedUsers>;
+  const throwConflict = () => {
+    throw new KvorumError('CONFLICT', 'the user has changed');
+  };
   test.for<[string, (users: Users, at: number, guard: Lock) => Promise<unknown>, unknown]>([
     ['renew a TTL', (users) => users.setTtl('1', 600_000).then((result) => result !== undefined), true],
     ['skip an update', (users) => users.update('1', () => undefined).then((user) => user?.value.email), 'a'],
@@ -123,6 +126,7 @@ describe('the writes of one id', () => {
       true,
     ],
     ['throw', (users) => users.update('1', () => JSON.parse('')).catch(({ name }) => name), 'SyntaxError'],
+    ['throw a KvorumError', (users) => users.update('1', throwConflict).catch(({ code }) => code), 'CONFLICT'],
     ['skip a guarded update', (users, _, guard) => users.update('1', () => undefined, { guard }).then(Boolean), true],
     [
       'delete nothing with a guard',
@@ -140,6 +144,31 @@ describe('the writes of one id', () => {
       await cluster.advance(20);
     }
     expect(new Set(await Promise.all(calls))).toEqual(new Set([expected]));
+  });
+
+  test('refuse an async function without an unhandled rejection, also on a shared read', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      const reject = () => Promise.reject(new Error('failed')) as never;
+      const [, error] = await Promise.all([users.delete('1'), errorOf(users.update('1', reject)), users.delete('1')]);
+      expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining('not a promise') });
+    }));
+
+  test('are not refused for a full queue once they have their turn', async () => {
+    await using cluster = await testCluster({ roundTripMs: 100 });
+    const kv = cluster.client();
+    const users = indexedUsers(kv);
+    await users.put('1', { email: 'a' });
+    const calls: Promise<unknown>[] = [users.put('1', { email: 'b' }), users.setTtl('1', 60_000)];
+    const last = users.put('1', { email: 'c' });
+    const setTtl = kv.setTtl.bind(kv);
+    vi.spyOn(kv, 'setTtl').mockImplementation((...given) => {
+      calls.push(...upTo(10_002).map(() => users.delete('2').catch(({ code }) => code)));
+      return setTtl(...given);
+    });
+    await last;
+    expect(await Promise.all(calls)).toContain('OVERLOADED');
+    expect((await users.get('1'))?.value.email).toBe('c');
   });
 
   test('keep the order of different TTLs', () =>

@@ -131,11 +131,15 @@ export class IndexedCollectionClient<
     const { ttlMs, timeoutMs, signal } = given;
     check.checkUpdateFunction(fn);
     parseExpiry({ ttlMs });
+    let hasFnThrown = false;
     const change = async (scope: TransactionScope): Promise<{ before?: Entry | undefined; value?: Uint8Array }> => {
       const seen: { before?: Entry | undefined; value?: Uint8Array } = {};
       const recordingFn: UpdateRecord<Value, Input> = (entry) => {
         seen.before = entry?.stored;
-        return fn(entry);
+        hasFnThrown = true;
+        const next = fn(entry);
+        hasFnThrown = false;
+        return next;
       };
       const apply = await this.#prepareUpdate(scope, id, recordingFn, { ttlMs });
       const after = (await apply())?.stored;
@@ -145,7 +149,13 @@ export class IndexedCollectionClient<
     const { result, revision } = await this.#transact(write, given, {
       run: change,
       wasSkipped: ({ value }) => value === undefined,
-      trySkip: (before) => (fn(before && this.entryOf(before)) === undefined ? { result: { before } } : undefined),
+      hasCallerThrown: () => hasFnThrown,
+      trySkip: (before) => {
+        const next: unknown = fn(before && this.entryOf(before));
+        // The transaction refuses a promise, but calls `fn` again and never sees this one.
+        if (next instanceof Promise) next.catch(() => undefined);
+        return next === undefined ? { result: { before } } : undefined;
+      },
     });
     const { before, value } = result;
     if (value === undefined) return before && this.entryOf(before);

@@ -1,7 +1,6 @@
 // Runs the change of one indexed record once it has its turn: as a transaction or, if it changes nothing, on a shared read.
 
 import { fromByteString } from '../../../base/bytes.js';
-import { KvorumError } from '../../../base/errors.js';
 import type { Kvorum } from '../../api.js';
 import { checkGuard } from '../../arguments.js';
 import { Entry } from '../../entry.js';
@@ -14,6 +13,8 @@ export interface RecordChange<T> {
   run(scope: TransactionScope): Promise<T>;
   /** Whether `run` has written nothing. */
   wasSkipped(result: T): boolean;
+  /** Whether `run` has failed because the caller's function threw. */
+  hasCallerThrown?(): boolean;
   /** Returns the result that `run` would have, if it would write nothing. */
   trySkip(stored: Entry | undefined): { readonly result: T } | undefined;
 }
@@ -45,7 +46,7 @@ export async function runChange<T>(
     return outcome;
   } catch (error) {
     // The functions of the next updates may throw too. A shared read would not reveal the store's own refusals.
-    if (!KvorumError.is(error)) queue.onSkipped();
+    if (change.hasCallerThrown?.()) queue.onSkipped();
     throw asErrorOfWrite(error, write);
   }
 }

@@ -57,8 +57,10 @@ export class WriteQueues {
     let hasWaited = false;
     const leftMs = (): number => (hasWaited ? timeLeftMs(deadlineMs, this.#engine.nowMs()) : timeoutMs);
     const waitAmong = async (waiters: Set<() => void>): Promise<void> => {
+      // A write that was admitted to the queue is not refused in favour of later ones.
+      const limitError = hasWaited ? undefined : this.#findLimitError(write);
       hasWaited = true;
-      const error = this.#findLimitError(write) ?? (await this.#wait(waiters, write, timeoutMs, deadlineMs));
+      const error = limitError ?? (await this.#wait(waiters, write, timeoutMs, deadlineMs));
       if (error !== undefined) throw withKeyContext(operation, key, error);
     };
     const waitForTtlChanges = (): Promise<void> => waitAmong(queue.ttlWaiters);
