@@ -70,6 +70,16 @@ test('revert warns of each prefix that has no keys, but not of one that the peri
   expect([code, stderr.match(/\S+ has no keys/g)]).toEqual([0, ['fileld/ has no keys']]);
 });
 
+test('revert blames no prefix for an empty period, and offers no command that would write nothing', async () => {
+  const { revision } = await kv.put('kept/1', 'old');
+  const empty = await kvorum(`revert --prefix unused/ --from ${revision} --to ${revision}`);
+  expect(empty.stderr.match(/warning: .*/g)).toEqual([expect.stringContaining('the period is empty')]);
+  const bad = await kv.put('kept/1', 'bad');
+  await kv.put('kept/1', 'later');
+  const { stdout } = await kvorum(`revert --prefix kept/ --from ${revision} --to ${bad.revision}`);
+  expect([stdout.includes('would write nothing'), stdout.includes('--yes')]).toEqual([true, false]);
+});
+
 test('revert says that it deletes an overwritten key whose old version had a lease', async () => {
   const { revision } = await kv.put('leased/1', 'old', { lease: await kv.lease({ ttlMs: 600_000 }) });
   await kv.put('leased/1', 'bad');

@@ -58,6 +58,7 @@ export async function printPlan(summary: PlanSummary, { counts, examples }: Tall
   });
   for (const line of alignColumns(rows, [0])) await writeLine(`  ${line}`);
   if (examples.size === 0) return writeLine('No key below these prefixes has changed in that period.');
+  if (counts.restore + counts.delete + counts.notRestored === 0) return writeLine('A revert would write nothing.');
   await writeLine('Nothing was written. A revert is not atomic: other clients see its writes arrive in batches.');
   await writeLine(`To apply it, run:\n  ${summary.command}`);
 }

@@ -99,9 +99,7 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
   if (latest > planRevision)
     throw new UsageError(`revision ${latest} is in the future: the cluster is at revision ${planRevision}`);
   if (from > period.to) throw new UsageError(`--from (revision ${from}) is after --to (revision ${period.to})`);
-  if (from === 0 && flags.from instanceof Date)
-    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
-  await warnOfEmptyPrefixes(run, period);
+  await warnOfMistakes(run, period);
   const tally = new Tally();
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
   try {
@@ -114,8 +112,11 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
   }
 }
 
-/** Beside a correct prefix, a mistyped one would not show in the plan. */
-async function warnOfEmptyPrefixes({ store, flags }: RevertRun, { from, to }: Period): Promise<void> {
+async function warnOfMistakes({ store, flags }: RevertRun, { from, to }: Period): Promise<void> {
+  if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
+  if (from === 0 && flags.from instanceof Date)
+    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
+  // Beside a correct prefix, a mistyped one would not show in the plan.
   for (const prefix of new Set(flags.prefix)) {
     const spans = spansOfPrefixes([prefix]);
     if (spans.length === 0 || (await hasKeys(store, spans, { from, to }))) continue;
