@@ -5,7 +5,7 @@
 //   npm run mutants -- [--only M6,M9] [--since COMMIT [--also M6,M9]] [--seeds 2000] [--first 1] [--workers 2] [--json]
 //     [--keep] [--anew] [--save-unkilled FILE]
 //
-// `--since` selects the mutants whose source file or test file differs from that commit, and `--also` adds to them.
+// `--since` selects the mutants whose source, test or definition differs from that commit, and `--also` adds to them.
 // After a complete run, `--save-unkilled` writes the mutants that made it fail to that file, as a value for `--also`.
 // Each mutant runs against the test that it names, or else starts with its seed from known-seeds.json.
 // `--keep` saves this run's seeds to that file. `--anew` ignores the file, to show how quickly new seeds kill
@@ -16,13 +16,13 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { alignColumns } from '../../src/cli/terminal/output.js';
 import { runMutant, type MutantResult, stopMutantRuns } from './runner.js';
-import { filesChangedSince, mutantsOfFiles } from './changed.js';
+import { filesChangedSince, mutantsDefinedIn, mutantsOfFiles } from './changed.js';
 import { mutants } from './list.js';
 import type { Mutant } from './mutant.js';
 import { MutantBuilds } from './builds.js';
 
 const values = readOptions();
-const chosen = keepChanged(choose(values.only), values.since);
+const chosen = await keepChanged(choose(values.only), values.since);
 const knownPath = new URL('known-seeds.json', import.meta.url);
 /** The killing seed of each mutant. */
 const known = JSON.parse(readFileSync(knownPath, 'utf8')) as Record<string, number>;
@@ -73,10 +73,11 @@ function choose(only: string | undefined): readonly Mutant[] {
   });
 }
 
-function keepChanged(candidates: readonly Mutant[], since: string | undefined): readonly Mutant[] {
+async function keepChanged(candidates: readonly Mutant[], since: string | undefined): Promise<readonly Mutant[]> {
   if (since === undefined) return candidates;
   try {
-    const changed = new Set(mutantsOfFiles(candidates, filesChangedSince(since)));
+    const files = filesChangedSince(since);
+    const changed = new Set([...mutantsOfFiles(candidates, files), ...(await mutantsDefinedIn(candidates, files))]);
     const added = new Set(values.also.split(','));
     return candidates.filter((mutant) => changed.has(mutant) || added.has(mutant.id));
   } catch {

@@ -1,9 +1,11 @@
 // The mutants name tests that exist, and `--since` selects those that a change affects.
 
 import { execFileSync } from 'node:child_process';
+import { readdirSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
-import { filesChangedSince, mutantsOfFiles } from './changed.js';
+import { filesChangedSince, mutantsDefinedIn, mutantsOfFiles } from './changed.js';
+import { indexMutants } from './indexes.js';
 import { mutants } from './list.js';
 import { mutant } from './mutant.js';
 import { findMissingTests } from './tests.js';
@@ -27,4 +29,11 @@ test('a mutant is selected if its source or its test has changed, whether or not
   expect(select('HEAD~')).toEqual(['committed', 'edited', 'added']);
   expect(select('HEAD')).toEqual(['edited', 'added']);
   expect(() => select('unknown')).toThrow('bad revision');
+});
+
+test('a mutant is selected if the file that defines it has changed', async () => {
+  const definitions = readdirSync(new URL('.', import.meta.url)).map((name) => `test/mutants/${name}`);
+  const selected = new Set(await mutantsDefinedIn(mutants, definitions));
+  expect(mutants.filter((one) => !selected.has(one)).map(({ id }) => id)).toEqual([]);
+  expect(await mutantsDefinedIn(mutants, ['test/mutants/indexes.ts', 'test/mutants/deleted.ts'])).toEqual(indexMutants);
 });
