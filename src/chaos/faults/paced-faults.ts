@@ -8,7 +8,7 @@ import type { FaultPacer } from './pacer.js';
 export interface PacedFaultsOptions {
   readonly pacer: FaultPacer;
   readonly leaseFaults: LeaseFaults | undefined;
-  /** A thorough plan postpones the faults that a default plan would skip, and has more kills. */
+  /** A thorough plan postpones the kills that a default plan would skip, and has more kills. */
   readonly isThorough: boolean;
   /** Resolves when the fault has ended. */
   inject(fault: PlannedFault): Promise<void>;
@@ -46,19 +46,19 @@ export class PacedFaults {
 
   /** Runs all other faults. */
   async run(faults: readonly PlannedFault[]): Promise<void> {
-    const { pacer, isThorough } = this.options;
+    const { pacer } = this.options;
     const queue = faults.flatMap((fault, index) => {
       const previous = faults[index - 1];
       const workMs = fault.atMs - (previous === undefined ? 0 : previous.atMs + previous.durationMs);
       return fault.isOpening === true ? [] : [{ fault, workMs }];
     });
     while (pacer.remainingMs > 0) {
-      const next = (isThorough ? queue.find(({ fault }) => !this.isDisplaced(fault)) : undefined) ?? queue[0];
+      const next = queue.find(({ fault }) => !this.isPostponed(fault)) ?? queue[0];
       if (next === undefined) return;
       const { fault, workMs } = next;
       await this.waitForTurn(fault, workMs);
       if (pacer.remainingMs === 0) return;
-      if (isThorough && this.isDisplaced(fault)) {
+      if (this.isPostponed(fault)) {
         await abortableSleep(pollMs);
         continue;
       }
@@ -89,6 +89,11 @@ export class PacedFaults {
       while (isLeaseFaultActive()) await abortableSleep(pollMs);
       await this.options.pacer.waitForProgress(workMs, !appFaults.includes(kind));
     } while (isLeaseFaultActive());
+  }
+
+  /** A round has many kills but one restart, and most runs end before the next round. */
+  private isPostponed(fault: PlannedFault): boolean {
+    return (this.options.isThorough || fault.kind === 'app-restart') && this.isDisplaced(fault);
   }
 
   private isDisplaced({ kind }: PlannedFault): boolean {
