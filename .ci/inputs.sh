@@ -22,7 +22,8 @@ code_of() {
     sweep | sweep-all | network | package-managers)
       printf ':!%s\n' .github bench test/mutants '*.slow.test.ts' '*.e2e.test.ts' 'test/e2e/*.test.ts'
       ;;
-    full | mutants) printf ':!%s\n' .github bench ;;
+    full) printf ':!%s\n' .github bench test/mutants '*.release.test.ts' ;;
+    mutants) printf ':!%s\n' .github bench ;;
   esac
 }
 
