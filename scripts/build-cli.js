@@ -64,6 +64,8 @@ function bundle(plugins, external) {
     plugins: [originalUrls, externalsInPlace(external), ...plugins],
     // ws would search the disk for two optional native addons at every start.
     transform: { define: { 'process.env.WS_NO_BUFFER_UTIL': '1', 'process.env.WS_NO_UTF_8_VALIDATE': '1' } },
+    // Warnings fail the build, so the warning about a slow build would fail it on a busy machine.
+    checks: { bundlerTimings: false },
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
     write: false,
     output: {
