@@ -15,6 +15,7 @@ import { close, write } from './ordered-store.contract.js';
 interface Internals {
   readonly databases: Record<'main' | 'history', Database>;
   readonly batches: Record<string, { uncheckedBatch: { _write(options: unknown): Promise<void> } }>;
+  readonly reclaimer: { readonly isPassRunning: boolean };
 }
 
 const plentyOfFreeBytes = 1024 * mebibyte;
@@ -82,10 +83,10 @@ async function holdCompaction(reclaim = reclaimUrgently): Promise<() => void> {
   return release;
 }
 
-/** Waits for the flush of the first pass, which then finds no tables to merge. Polls without timers, because they are fake. */
+/** Waits for the end of the first pass, which finds no tables to merge. Polls without timers, because they are fake. */
 async function passEnded(): Promise<void> {
   do await new Promise((resolve) => setImmediate(resolve));
-  while (!calls.startsWith('cC'));
+  while (!calls.startsWith('cC') || (store as unknown as Internals).reclaimer.isPassRunning);
 }
 
 test('batches and compactions of both databases alternate', async () => {

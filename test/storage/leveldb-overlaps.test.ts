@@ -46,6 +46,31 @@ test.each([
   expect(overlaps.map(({ firstKey, lastKey }) => firstKey + lastKey).join(' ')).toBe(expected);
 });
 
+test.for([
+  ['only listed tables', ['000007.log', '000005.ldb'], 0],
+  ['the file of a merged table', ['000007.log', '000005.ldb', '000004.ldb'], 1],
+  ['the unlisted table of a running flush', ['000006.log', '000007.log', '000005.ldb', '000008.ldb'], 0],
+  ['no readable directory', undefined, 0],
+] as const)('the flushes at the end of a merge with %s', async ([, names, flushCount], { onTestFinished }) => {
+  const directory = mkdtempSync(join(tmpdir(), 'kvorum-overlaps-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  for (const name of names ?? []) writeFileSync(join(directory, name), '');
+  const flush = vi.fn(() => Promise.resolve());
+  const isMerged = await mergeOverlaps({
+    database: {
+      location: names === undefined ? join(directory, 'missing') : directory,
+      getProperty: () => "--- level 0 ---\n 5:1['a' @ 1 : 1 .. 'b' @ 1 : 1]\n",
+      approximateSize: () => Promise.resolve(0),
+    } as unknown as Database,
+    getMany: () => Promise.reject(new Error('no lookup is expected')),
+    compactKey: () => Promise.reject(new Error('no compaction is expected')),
+    flush,
+    isCancelled: () => false,
+    writtenBytes: () => 0,
+  });
+  expect([isMerged, flush.mock.calls.length]).toEqual([true, flushCount]);
+});
+
 test.for<
   [
     string,
@@ -79,6 +104,7 @@ test.for<
       return Promise.resolve();
     },
     compactKey: () => Promise.reject(new Error('no compaction is expected')),
+    flush: () => Promise.reject(new Error('no flush is expected')),
     isCancelled: () => false,
     writtenBytes: () => writtenBytes,
   });

@@ -13,6 +13,7 @@ import type { Database } from '../../src/storage/leveldb/database.js';
 import { GatedDatabase } from '../../src/storage/leveldb/gated-database.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
+import { findOverlaps, parseTableList } from '../../src/storage/leveldb/table-overlaps.js';
 import { until } from '../waiting.js';
 
 const valueBytes = mebibyte / 4;
@@ -61,7 +62,7 @@ async function settledMiB(): Promise<number> {
   return Math.round(store.bytesOnDisk() / mebibyte);
 }
 
-/** A merge has ended once LevelDB has installed its output. The files of its inputs are removed a moment later. */
+/** LevelDB may still be running a compaction of its own when the reclaimer becomes idle. */
 async function untilSettledAt(expectedMiB: number): Promise<void> {
   await store.reclaimer.waitForIdle();
   // The wait needs the real clock to give up.
@@ -147,6 +148,29 @@ describe('a pass', () => {
     });
     await untilSettledAt(1);
     expect([observed, store.delaysDeletions()]).toEqual([[true], false]);
+  });
+
+  test('removes the files of merged tables that a read was using when the merge ended', async () => {
+    const keys = keysOf(40);
+    await write(keys.map((key) => put(key)));
+    await restart();
+    const { history } = (store as unknown as { databases: { history: Database } }).databases;
+    const listTables = (): string => history.getProperty('leveldb.sstables');
+    const hasOverlaps = (): boolean =>
+      parseTableList(listTables()).some((_, level, levels) => findOverlaps(levels, level).length > 0);
+    vi.spyOn(GatedDatabase.prototype, 'isSlow', 'get').mockReturnValue(false);
+    vi.spyOn(GatedDatabase.prototype, 'getMany').mockImplementation(async (lookups) => {
+      // An open iterator holds on to the current tables, as a read does while it runs.
+      const [iterator, before] = [history.iterator(), listTables()];
+      await history.getMany(lookups.map((key) => Buffer.from(key, 'latin1')));
+      await until(() => listTables() !== before || !hasOverlaps(), 'the end of the compaction');
+      await iterator.close();
+      return [];
+    });
+    // The wait needs the real clock to give up.
+    vi.useRealTimers();
+    await remove(keys.slice(0, 36));
+    expect(await settledMiB()).toBe(1);
   });
 
   test('reclaims history that is still in the memtable', async () => {

@@ -5,7 +5,7 @@
 // compaction, `Version::UpdateStats`). So the merger looks up a missing key that both tables cover. Unlike a requested
 // compaction, this one is safe beside a failing write, so batches need not wait for it. See ../README.md.
 
-import { stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { mebibyte } from '../../base/settings.js';
@@ -37,6 +37,8 @@ export interface OverlapMergerHost {
   getMany(keys: readonly ByteString[]): Promise<unknown>;
   /** Requests a compaction of the tables that cover `key`. */
   compactKey(key: ByteString): Promise<void>;
+  /** Flushes the memtable, after which LevelDB removes the files that it no longer needs. */
+  flush(): Promise<void>;
   isCancelled(): boolean;
   /** The bytes of history that batches have written so far. */
   writtenBytes(): number;
@@ -73,7 +75,22 @@ export async function mergeOverlaps(host: OverlapMergerHost): Promise<boolean> {
       onMerged(overlap.table.number);
     }
   }
+  if (await hasLeftoverFiles(host.database)) await host.flush();
   return true;
+}
+
+/**
+ * LevelDB keeps the inputs of a compaction if a read is using them when it ends, and removes them only after its next
+ * compaction or flush. A store without new writes has neither.
+ */
+async function hasLeftoverFiles(database: Database): Promise<boolean> {
+  // Without a free descriptor, a flush would fail too.
+  const names = await readdir(database.location).catch((): string[] => []);
+  // A second log belongs to a flush that is running. Its table is not listed yet, and its end removes the leftovers.
+  if (names.filter((name) => name.endsWith('.log')).length > 1) return false;
+  await untilUnlocked(database);
+  const listed = new Set(parseTableList(database.getProperty('leveldb.sstables')).flat().map(tableFileName));
+  return names.some((name) => name.endsWith('.ldb') && !listed.has(name));
 }
 
 /** Returns whether the table is gone. LevelDB may first move it down unchanged, one level at a time. */
@@ -106,12 +123,16 @@ async function untilUnlocked(database: Database): Promise<void> {
   await database.approximateSize(Buffer.alloc(1), Buffer.alloc(1));
 }
 
-async function isRemoved({ location }: Database, { number }: ListedTable): Promise<boolean> {
+async function isRemoved({ location }: Database, table: ListedTable): Promise<boolean> {
   try {
-    await stat(join(location, `${String(number).padStart(6, '0')}.ldb`));
+    await stat(join(location, tableFileName(table)));
     return false;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true;
     throw error;
   }
+}
+
+function tableFileName({ number }: ListedTable): string {
+  return `${String(number).padStart(6, '0')}.ldb`;
 }

@@ -242,6 +242,7 @@ export class SpaceReclaimer {
       database,
       getMany: (keys) => this.historyReader.getMany(keys),
       compactKey: (key) => this.compact(database, key, key),
+      flush: () => this.flushMemtable(database),
       isCancelled: () => this.isUrgent,
       writtenBytes: () => this.writtenHistoryBytes,
     }).catch(() => false);
