@@ -20,8 +20,9 @@ test('a reachable leader is found in time after any sequence of faults', () => {
       expect(findingMs(seed), `seed ${seed}`).toBeLessThan(foundWithinMs);
     }),
     // The first write of a session had been given up on the silent connection when the others went there; two
-    // nodes were silent, one after the other.
-    { numRuns: iterations(400), examples: [[161_178_753], [866_217_165]] },
+    // nodes were silent, one after the other; the first write was given up on the silent leader while the
+    // others waited for it; the writes waited for the cluster time of a frozen leader of an older version.
+    { numRuns: iterations(400), examples: [[161_178_753], [866_217_165], [2_135_672_312], [508_153_623]] },
   );
 });
 

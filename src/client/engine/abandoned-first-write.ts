@@ -17,7 +17,7 @@ const responseWaitMsMax = 4_000;
 interface AwaitedWrite {
   readonly session: Session;
   readonly requestId: number;
-  readonly connection: Pick<Connection, 'address'>;
+  readonly connection: Pick<Connection, 'address' | 'awaitsAbandonedWrite'>;
 }
 
 export class AbandonedWriteTracker {
@@ -36,6 +36,7 @@ export class AbandonedWriteTracker {
   trackWrite(awaited: AwaitedWrite): void {
     this.end(false);
     this.awaitedWrite = awaited;
+    awaited.connection.awaitsAbandonedWrite = true;
     this.timer.set(this.context.env.clock.nowMs() + responseWaitMsMax);
   }
 
@@ -59,6 +60,7 @@ export class AbandonedWriteTracker {
     const { awaitedWrite } = this;
     if (awaitedWrite === undefined) return;
     this.awaitedWrite = undefined;
+    awaitedWrite.connection.awaitsAbandonedWrite = false;
     this.timer.clear();
     this.onOutcome(awaitedWrite.session, isOpen);
   }

@@ -131,8 +131,9 @@ export class ClusterTime implements ClusterTimeSource {
     this.receivedAtMs = this.context.env.clock.nowMs();
   }
 
-  get isPinging(): boolean {
-    return this.probe instanceof PingTimeProbe;
+  /** Whether the client is waiting for the node to report the time, by a ping or on a second connection. */
+  get isProbing(): boolean {
+    return this.probe !== undefined;
   }
 
   onPong({ requestId, clusterTimeMs }: PongResponse): void {
@@ -160,7 +161,7 @@ export class ClusterTime implements ClusterTimeSource {
     const { nodeId } = this;
     if (this.probe !== undefined || this.backoffTimer.isSet || nodeId === undefined) return undefined;
     const done: ProbeCallback = (clusterTimeMs) => {
-      this.isUnavailable = this.isPinging && clusterTimeMs === undefined;
+      this.isUnavailable = this.probe instanceof PingTimeProbe && clusterTimeMs === undefined;
       this.probe = undefined;
       if (clusterTimeMs === undefined) {
         this.backoffTimer.set(this.context.env.clock.nowMs() + limits.reconnectMsMin);

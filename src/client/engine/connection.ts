@@ -111,6 +111,8 @@ export class Connection implements LinkOwner, RequestConnection {
   failedAtMs = -Infinity;
   /** Whether `lastError` ended a ready connection rather than a dial. */
   wasReady = false;
+  /** Later writes wait for the response to an abandoned first write, so silence counts against the node. */
+  awaitsAbandonedWrite = false;
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
   private link: LinkId | undefined;
@@ -171,7 +173,7 @@ export class Connection implements LinkOwner, RequestConnection {
 
   private createLiveness(): LivenessMonitor {
     const awaitsResponse = (): boolean =>
-      this.requestsInFlight.size > 0 || this.isSendBlocked || this.clusterTime.isPinging;
+      this.requestsInFlight.size > 0 || this.awaitsAbandonedWrite || this.isSendBlocked || this.clusterTime.isProbing;
     const expectsPushes = (): boolean => this.streams.size > 0 || this.events.isLeaderMissing;
     return new LivenessMonitor(this.context, {
       get isAwaitingResponse() {
@@ -300,11 +302,11 @@ export class Connection implements LinkOwner, RequestConnection {
    * connection afterwards.
    */
   private queueClusterTimePing(): number | undefined {
+    // Without an outstanding request, nothing else would detect that the connection is dead.
+    if (this.requestsInFlight.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
     if (!this.canRelay) return undefined;
     const requestId = this.context.nextRequestId();
     this.outbox.add({ kind: 'ping', requestId, wantsClusterTime: true }, undefined, 0);
-    // Without an outstanding request, nothing else would detect that the connection is dead.
-    if (this.requestsInFlight.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
     return requestId;
   }
 
