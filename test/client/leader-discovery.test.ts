@@ -19,10 +19,19 @@ test('a reachable leader is found in time after any sequence of faults', () => {
     fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), (seed) => {
       expect(findingMs(seed), `seed ${seed}`).toBeLessThan(foundWithinMs);
     }),
-    // The first write of a session had been given up on the silent connection when the others went there; two
-    // nodes were silent, one after the other; the first write was given up on the silent leader while the
-    // others waited for it; the writes waited for the cluster time of a frozen leader of an older version.
-    { numRuns: iterations(400), examples: [[161_178_753], [866_217_165], [2_135_672_312], [508_153_623]] },
+    {
+      numRuns: iterations(400),
+      examples: [
+        // Later writes use a silent connection on which the session's first write was abandoned.
+        [161_178_753],
+        // Two nodes are silent, one after the other.
+        [866_217_165],
+        // The session's first write is abandoned on a silent leader while later writes wait for it.
+        [2_135_672_312],
+        // Writes wait for the cluster time of a frozen leader that runs an older release.
+        [508_153_623],
+      ],
+    },
   );
 });
 

@@ -19,7 +19,7 @@ import type { ErrorResponse } from '../../src/wire/clients/responses.js';
 import { FakeWorld } from './fake-world.js';
 import { getRequest, putRequest } from './harness.js';
 
-const carrier: RequestConnection = { address: 'a:1', forgetRequest: () => undefined };
+const carrier: RequestConnection = { address: 'a:1', awaitsAbandonedWrite: false, forgetRequest: () => undefined };
 const lostCause = { code: 'UNAVAILABLE', message: 'a:1: connection reset' };
 
 function response(code: string, outcome: Outcome): ErrorResponse {

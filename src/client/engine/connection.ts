@@ -111,7 +111,7 @@ export class Connection implements LinkOwner, RequestConnection {
   failedAtMs = -Infinity;
   /** Whether `lastError` ended a ready connection rather than a dial. */
   wasReady = false;
-  /** Later writes wait for the response to an abandoned first write, so silence counts against the node. */
+  /** Whether the response to a session's abandoned first write is outstanding. If so, a silent node is pinged. */
   awaitsAbandonedWrite = false;
   private readonly context: EngineContext;
   private readonly events: ConnectionEvents;
@@ -298,11 +298,12 @@ export class Connection implements LinkOwner, RequestConnection {
   }
 
   /**
-   * Queues a ping that requests the cluster time. Only the dispatcher calls this, and it flushes the
-   * connection afterwards.
+   * Starts to wait for the cluster time, and queues a ping that requests it if the node supports that. Only the
+   * dispatcher calls this, and it flushes the connection afterwards.
    */
   private queueClusterTimePing(): number | undefined {
-    // Without an outstanding request, nothing else would detect that the connection is dead.
+    // Without an outstanding request, nothing else would detect that the connection is dead. That also holds
+    // for an older node, which reports the time on a second connection.
     if (this.requestsInFlight.size === 0) this.liveness.startWaiting(this.context.env.clock.nowMs());
     if (!this.canRelay) return undefined;
     const requestId = this.context.nextRequestId();

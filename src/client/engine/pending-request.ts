@@ -35,6 +35,7 @@ export interface FailureCause {
 /** The part of a connection that requests use. */
 export interface RequestConnection {
   readonly address: string;
+  /** Set by `AbandonedWriteTracker` while it waits for a response on this connection. */
   awaitsAbandonedWrite: boolean;
   /** Stops waiting for the request, and sends a cancel to the node unless `isSilent`. */
   forgetRequest(request: SentRequest, isSilent: boolean): void;
