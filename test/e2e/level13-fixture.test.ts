@@ -42,9 +42,9 @@ async function connectWith(address: string, token: string): Promise<KvorumClient
   return kv;
 }
 
-async function startFixture(data: string[]) {
+async function startFixture(version: string, data: string[]) {
   const cwd = temporaryDirectory();
-  const expected = unpackFixture<Expected>('level13-0.7.0', cwd);
+  const expected = unpackFixture<Expected>(`level13-${version}`, cwd);
   const address = `127.0.0.1:${(await freePorts(1)).join()}`;
   const cluster = { members: [{ id: 'n1', address }], wal: { segmentBytes: 65_536 } };
   writeFileSync(join(cwd, 'cluster.json'), JSON.stringify(cluster));
@@ -77,7 +77,7 @@ async function expectIndexes(kv: KvorumClient): Promise<void> {
   await expect(twins.getBy('name', 'Ada')).rejects.toMatchObject({ code: 'CONFIG' });
 }
 
-/** The trim of 0.7.0 had deleted the stream `gone`, and was in the middle of `long`. `recent` is finished. */
+/** The fixture's trim had deleted the stream `gone`, and was in the middle of `long`. `recent` is finished. */
 async function expectTrimContinues(kv: KvorumClient, trim: () => Promise<unknown>): Promise<void> {
   const orders = log(kv, 'orders/', events);
   const readStreams = async (): Promise<unknown[]> => {
@@ -134,11 +134,13 @@ async function expectTracedWork(kv: KvorumClient, deadId: string): Promise<void>
   });
 }
 
-test.each([
-  ['data directory', ['n1']],
-  ['backup', ['restored', '--restore', 'fixture.backup']],
-])('indexes, trimming and traced tasks continue from a %s of 0.7.0', async (source, data) => {
-  const { kv, address, expected, trim } = await startFixture(data);
+const sources = ['0.7.0', '0.8.0'].flatMap((version): [string, string, string[]][] => [
+  ['data directory', version, ['n1']],
+  ['backup', version, ['restored', '--restore', 'fixture.backup']],
+]);
+
+test.each(sources)('indexes, trimming and traced tasks continue from a %s of %s', async (source, version, data) => {
+  const { kv, address, expected, trim } = await startFixture(version, data);
   if (source === 'data directory') {
     // These writes followed the backup. They are only in the Raft log, and level 12 would refuse them.
     expect(await (await connectWith(address, expected.token)).count({ prefix: 'level/' })).toBe(2);

@@ -30,3 +30,8 @@ test('a cluster of 0.5.0 is upgraded under load, with its client library still c
   const result = await rollingUpgrade(await buildOf(releases['0.5.0']));
   expect(result).toMatchObject({ fromLevel: 11, toLevel: formatLevels.max, refusedBefore: [] });
 });
+
+test('a cluster of 0.7.0 is upgraded under load, with its client library still connected', async () => {
+  const result = await rollingUpgrade(await buildOf(releases['0.7.0']));
+  expect(result).toMatchObject({ fromLevel: 13, toLevel: formatLevels.max, refusedBefore: [] });
+});

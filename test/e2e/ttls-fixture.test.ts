@@ -13,7 +13,7 @@ afterEach(cleanUpAll);
 const dayMs = 86_400_000;
 
 // Time does not pass in a stopped cluster. A restore counts the backup's age, and drops the keys of ordinary leases.
-const sources = ['0.5.0', '0.6.0', '0.7.0'].flatMap((version): [string, string, string[], object][] => [
+const sources = ['0.5.0', '0.6.0', '0.7.0', '0.8.0'].flatMap((version): [string, string, string[], object][] => [
   ['data directory', version, ['n1'], { short: 1, voucher: 20, updated: 20, extended: 10, kept: null, lock: 5 }],
   [
     'backup',

@@ -19,10 +19,12 @@ const dayMs = 86_400_000;
 const centuryMs = 100 * 365 * dayMs;
 const results = { sleeping: 'woke', expiring: 'expired', mailbox: 'late early', parent: 'book sent,pen sent' };
 
-const sources = ['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'].flatMap((version): [string, string, string[]][] => [
-  [version, 'data directory', ['n1']],
-  [version, 'encrypted backup', ['restored', '--restore', 'workflows.backup.age', '--identity', 'key.txt']],
-]);
+const sources = ['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'].flatMap(
+  (version): [string, string, string[]][] => [
+    [version, 'data directory', ['n1']],
+    [version, 'encrypted backup', ['restored', '--restore', 'workflows.backup.age', '--identity', 'key.txt']],
+  ],
+);
 
 test.each(sources)(
   'the tasks of %s finish from its %s, and each step takes effect once',

@@ -26,10 +26,11 @@ export const releases = {
   '0.5.0': 'ea7493a1',
   '0.6.0': 'e644ec09',
   '0.7.0': '3cea4148',
+  '0.8.0': 'a279441b',
 } as const;
 
 /** The latest release, from which users upgrade to this version. */
-export const previousRelease = '0.7.0' satisfies keyof typeof releases;
+export const previousRelease = '0.8.0' satisfies keyof typeof releases;
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 /** Here, a build finds the current dependencies, and `npm ci` deletes it together with the compilers that made it. */

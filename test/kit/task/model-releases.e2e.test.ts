@@ -7,7 +7,10 @@ import { loadKitOf } from './model/previous-kit.js';
 import { checkModel } from './model/run.js';
 
 /** All of them run one task format, so the releases between the oldest and the newest only repeat the test. */
-const versions = [...variants('0.3.0', '0.4.0', '0.5.0', '0.6.0'), previousRelease] as (keyof typeof releases)[];
+const versions = [
+  ...variants('0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'),
+  previousRelease,
+] as (keyof typeof releases)[];
 
 test.each(versions)(
   'beside workers of %s, every task ends or shows a true cause, and every write commits once',
