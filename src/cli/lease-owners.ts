@@ -1,28 +1,57 @@
 // Looks up and formats the owners of leases, for the commands that show a lease, a lock or a worker.
 
 import { escapeControls } from '../base/escapes.js';
-import { KvorumError, type KvorumClient } from '../client/index.js';
+import type { CallOptions, KvorumClient } from '../client/index.js';
 import { inspectionMethod, type LeaseOwner } from '../client/usage/inspection.js';
+import { tryAdvisoryRead } from './advisory-read.js';
 
 export type LeaseOwners = ReadonlyMap<number, LeaseOwner>;
 
-/** A lookup waits for every node. Where the owner is only an addition to the output, a hung node must not delay it for long. */
-export const ownerLookupTimeoutMs = 1_000;
+/** A lookup waits for every node, so it must give up on a hung one in time to return what the others know. */
+const ownerLookupShare = 0.75;
 
-/** For output that is useful without owners: it has none if the caller is not root, or the nodes are too old. */
+const ownerLookup = { subject: 'the lookup of owners', needs: 'root' } as const;
+
+function readOwners(
+  client: KvorumClient,
+  leaseIds: readonly number[],
+  { signal, timeoutMs }: { readonly signal: AbortSignal; readonly timeoutMs: number },
+): Promise<LeaseOwners> {
+  const options = { signal, timeoutMs: Math.ceil(ownerLookupShare * timeoutMs) };
+  return client[inspectionMethod](options).readLeaseOwners(leaseIds);
+}
+
+/** For a listing with columns of owners. They stay empty if the caller is not root, or the nodes are too old. */
 export async function tryReadOwners(
   client: KvorumClient,
   leaseIds: readonly number[],
   timeoutMs: number,
-  onUnknown: (reason: string) => void = () => undefined,
 ): Promise<LeaseOwners> {
-  try {
-    return await client[inspectionMethod]({ timeoutMs }).readLeaseOwners(leaseIds);
-  } catch (error) {
-    if (!KvorumError.is(error)) throw error;
-    onUnknown(escapeControls(`the owners are not shown: ${error.message}`));
-    return new Map();
-  }
+  if (leaseIds.length === 0) return new Map();
+  const owners = await tryAdvisoryRead(client, {
+    ...ownerLookup,
+    timeoutMs,
+    read: (options) => readOwners(client, leaseIds, options),
+  });
+  return owners ?? new Map();
+}
+
+/** For output to which an owner is only an addition. `findLease` returns `undefined` if the lease has ended. */
+export function tryFindOwner(
+  client: KvorumClient,
+  findLease: (options: CallOptions) => Promise<number | undefined>,
+): Promise<{ readonly lease: number; readonly owner: LeaseOwner | undefined } | undefined> {
+  return tryAdvisoryRead(client, {
+    ...ownerLookup,
+    isQuietWithoutRights: true,
+    read: async (options) => {
+      const deadlineMs = client.clock.nowMs() + options.timeoutMs;
+      const lease = await findLease(options);
+      if (lease === undefined) return undefined;
+      const timeoutMs = Math.max(1, deadlineMs - client.clock.nowMs());
+      return { lease, owner: (await readOwners(client, [lease], { ...options, timeoutMs })).get(lease) };
+    },
+  });
 }
 
 /** The user and the address, with a hyphen for what is not known. */

@@ -12,6 +12,6 @@ test('a frozen follower delays the owner of a worker by only a second of virtual
   const { leader } = await kv.status();
   cluster.pause(cluster.nodes.find((name) => name !== leader) ?? '');
   const startMs = kv.clock.nowMs();
-  expect(await findWorkerOwner(kv, 'jobs/', 'w1', 10_000)).toMatchObject({ user: 'anonymous' });
+  expect(await findWorkerOwner(kv, 'jobs/', 'w1')).toMatchObject({ user: 'anonymous' });
   expect(kv.clock.nowMs() - startMs).toBeLessThan(1_500);
 });

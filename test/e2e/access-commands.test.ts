@@ -12,6 +12,7 @@ import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { blocksOf, readPage, sectionOf } from './doc-examples.js';
 import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
+import { repeatIfSkipped } from './skipped-checks.js';
 
 const directory = temporaryDirectory();
 const servers: RunningServer[] = [];
@@ -170,7 +171,8 @@ test('a mirror warns when only its source has access control on', async () => {
   const target = await startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
   onCleanup(() => target.stop());
   // The target would refuse the source's token.
-  expect(await runCommand(['mirror', '--to', address, '--switch-over'], { environment })).toMatchObject({
+  const mirror = () => runCommand(['mirror', '--to', address, '--switch-over', '--overwrite'], { environment });
+  expect(await repeatIfSkipped(mirror)).toMatchObject({
     code: 0,
     stderr: expect.stringContaining('the source has access control on and the target does not') as string,
   });

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { cleanUpAll, runCommand, startSingleNode, type TestCluster } from './processes.js';
+import { repeatIfSkipped } from './skipped-checks.js';
 
 let node: TestCluster;
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-ignored-'));
@@ -52,8 +53,9 @@ test('a cluster name warns if the endpoints are those of another cluster', async
 
 test('user limit changes only limits, and put names what it removes', async () => {
   const user = async () => (await node.client.access.users())[0];
-  expect(await run('access role put r --read a/ --read b/ --verb backup')).toMatchObject(quiet);
-  const narrower = await run('access role put r --read a/');
+  const putWider = () => run('access role put r --read a/ --read b/ --verb backup');
+  expect(await repeatIfSkipped(putWider)).toMatchObject(quiet);
+  const narrower = await repeatIfSkipped(() => putWider().then(() => run('access role put r --read a/')));
   expect(narrower).toMatchObject(warned('the role r loses the grant read prefix b/, the verb backup;'));
 
   await node.client.access.putUser({ name: 'u', roles: ['r'], limits: { streams: 5, leases: 6 } });
@@ -69,13 +71,14 @@ test('user limit changes only limits, and put names what it removes', async () =
     4, 3, 2,
   ]);
 
-  const replaced = await run('access user put u --limit requestsPerSecond=100');
+  const replaced = await repeatIfSkipped(async () => {
+    await node.client.access.putUser({ name: 'u', roles: ['r'], limits: { streams: 5, requestsPerSecond: 200 } });
+    return run('access user put u --limit requestsPerSecond=100');
+  });
   expect(replaced).toMatchObject(warned('the user u loses the role r, the limit streams=5;'));
 });
 
 test('task limit names the limit that it removes', async () => {
-  await run('task limit jobs/ --running 3');
-  expect(await run('task limit jobs/ --starts 5 --per-ms 100')).toMatchObject(
-    warned('the limit --running 3 is removed'),
-  );
+  const replace = () => run('task limit jobs/ --running 3').then(() => run('task limit jobs/ --starts 5 --per-ms 100'));
+  expect(await repeatIfSkipped(replace)).toMatchObject(warned('the limit --running 3 is removed'));
 });

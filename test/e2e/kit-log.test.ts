@@ -5,6 +5,7 @@ import { z } from 'zod';
 import { Fatal, log, migrate, service, task } from '../../src/kit/index.js';
 import { until } from '../waiting.js';
 import { cleanUpAll, runCommand, startSingleNode, type TestCluster } from './processes.js';
+import { repeatIfSkipped } from './skipped-checks.js';
 import { runExamples } from './run-examples.js';
 
 let running: TestCluster;
@@ -83,7 +84,8 @@ test('kvorum log sets a retention, trims, and takes the trim back', async () => 
   expect(await linesOf('log retention aged/')).toEqual(['forever']);
   const { revision } = await client.getWithRevision('aged/about');
   const stated = expect.stringContaining('for 90 days instead of forever; 1 published event') as string;
-  expect(await run('log retention aged/ 90d')).toMatchObject({ code: 0, stdout: '90d\n', stderr: stated });
+  const shorten = () => run('log retention aged/ forever').then(() => run('log retention aged/ 90d'));
+  expect(await repeatIfSkipped(shorten)).toMatchObject({ code: 0, stdout: '90d\n', stderr: stated });
   expect(await jsonOf('log retention aged/')).toEqual([{ retentionMs: 90 * 86_400_000 }]);
   expect(await jsonOf('log trim aged/')).toEqual([{ remaining: 1 }]);
   expect(await run('log retention aged/ forever --json')).toMatchObject({ code: 0, stdout: '{"retentionMs":null}\n' });

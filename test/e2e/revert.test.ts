@@ -141,7 +141,7 @@ test('undo points to revert if it refuses, or restores a part of a delete', asyn
     await kv.batch(Array.from({ length: 3_400 }, (_, at) => ({ put: `many/${part}-${at}`, value: '' })));
   const deleted = await kv.delete({ prefix: 'many/' });
   const part = await kvorum(`undo ${deleted.revision}`);
-  expect(part).toMatchObject({ code: 0, stderr: expect.stringMatching(/may be only one part.*kvorum revert/) });
+  expect(part).toMatchObject({ code: 0, stderr: expect.stringMatching(/(may be|is) only one part.*kvorum revert/) });
 });
 
 test('revert names the procedure for backups if the history is gone', async () => {

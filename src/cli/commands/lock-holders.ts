@@ -1,24 +1,23 @@
 // `kvorum lock --show`: lists the holders and waiters of a lock or an election, with their owners.
 
-import type { KvorumClient } from '../../client/index.js';
+import type { CallOptions, KvorumClient } from '../../client/index.js';
 import { markHolders, type MarkedContender } from '../../client/recipes/holders.js';
 import { readWaitQueue } from '../../client/recipes/wait-queue.js';
-import { describeOwner, ownerColumns, ownerLookupTimeoutMs, tryReadOwners } from '../lease-owners.js';
+import { describeOwner, ownerColumns, tryFindOwner, tryReadOwners } from '../lease-owners.js';
 import type { ClientFlags } from '../terminal/options.js';
 import { alignColumns, printMessage, writeJson, writeLine } from '../terminal/output.js';
 
-async function readContenders(client: KvorumClient, name: string, timeoutMs: number): Promise<MarkedContender[]> {
-  const { contenders } = await readWaitQueue(client, `${name}/`, { timeoutMs });
+async function readContenders(client: KvorumClient, name: string, options: CallOptions): Promise<MarkedContender[]> {
+  const { contenders } = await readWaitQueue(client, `${name}/`, options);
   return markHolders(contenders);
 }
 
 export async function showLock(client: KvorumClient, name: string, { json, timeout }: ClientFlags): Promise<void> {
-  const contenders = await readContenders(client, name, timeout);
+  const contenders = await readContenders(client, name, { timeoutMs: timeout });
   const owners = await tryReadOwners(
     client,
     contenders.map(({ lease }) => lease),
     timeout,
-    printMessage,
   );
   if (json) {
     for (const contender of contenders) await writeJson({ ...contender, owner: owners.get(contender.lease) });
@@ -41,8 +40,6 @@ export async function showLock(client: KvorumClient, name: string, { json, timeo
 
 /** Describes the lock's oldest holder, or returns `undefined` if the caller cannot find out who it is. */
 export async function describeHolder(client: KvorumClient, name: string): Promise<string | undefined> {
-  const [holder] = await readContenders(client, name, ownerLookupTimeoutMs).catch(() => []);
-  if (holder === undefined) return undefined;
-  const owner = (await tryReadOwners(client, [holder.lease], ownerLookupTimeoutMs)).get(holder.lease);
-  return owner && `it is held by ${describeOwner(owner)}, with lease ${holder.lease}`;
+  const holder = await tryFindOwner(client, async (options) => (await readContenders(client, name, options))[0]?.lease);
+  return holder?.owner && `it is held by ${describeOwner(holder.owner)}, with lease ${holder.lease}`;
 }

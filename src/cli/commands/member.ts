@@ -15,7 +15,7 @@ import { addCheckRolloutCommand } from './member-rollout.js';
  * catch up.
  */
 const changeTimeoutMs = 30_000;
-const connectTimeoutMs = 2_000;
+const connectTimeoutMs = 1_000;
 
 export function addMemberCommands(program: Command): void {
   const member = program

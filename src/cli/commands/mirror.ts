@@ -7,6 +7,7 @@ import { KvorumError, type Kvorum } from '../../client/index.js';
 import { findAccessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
+import { tryAdvisoryRead } from '../advisory-read.js';
 import { shortRevisionsOption } from '../backups/moment-options.js';
 import { loadNamedCluster, type NamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
@@ -100,7 +101,10 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     reached.source = true;
     const options = { source, range, overwrite, switchOver, quietMs, signal, writer: randomUUID(), env: systemEnv };
     const mirrorTo = async (target: Kvorum): Promise<void> => {
-      const warning = await findAccessWarning(source, target);
+      const warning = await tryAdvisoryRead(source, {
+        subject: 'the check whether the target has access control',
+        read: (options) => findAccessWarning(source, target, options),
+      });
       if (warning !== undefined) printMessage(warning);
       await followSource(new Mirror({ ...options, target, shortRevisions, history }), flags, signal);
     };

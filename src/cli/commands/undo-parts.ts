@@ -12,11 +12,17 @@ import {
   type RangeSelection,
   type WatchEvent,
 } from '../../client/index.js';
+import { tryAdvisoryRead } from '../advisory-read.js';
 
 /** Every part but the last has more keys than this, even with the longest keys. */
 const partKeysMin = 200;
 /** How many revisions of other clients may lie between two parts. */
 const revisionsBetweenMax = 10_000;
+
+interface Scan {
+  readonly kv: Kvorum;
+  readonly signal: AbortSignal;
+}
 
 interface Bounds {
   readonly start?: BytesLike | undefined;
@@ -29,16 +35,21 @@ export async function findPartialUndoWarning(
   revision: number,
   range: RangeSelection | undefined,
 ): Promise<string | undefined> {
-  // The undo has succeeded, so a failed read must not fail the command.
-  const mayBePart = await hasOtherPart(kv, revision, range).catch(() => true);
-  if (!mayBePart) return undefined;
-  return `warning: revision ${revision} may be only one part of a larger delete; to restore all of it, use kvorum revert --prefix <prefix> --from <time before the delete>`;
+  const remedy = 'use kvorum revert --prefix <prefix> --from <time before the delete>';
+  const mayBePart = await tryAdvisoryRead(kv, {
+    subject: `the check whether revision ${revision} is only one part of a larger delete`,
+    advice: `to restore all parts of one, ${remedy}`,
+    read: ({ signal }) => hasOtherPart({ kv, signal }, revision, range),
+  });
+  if (mayBePart !== true) return undefined;
+  return `warning: revision ${revision} may be only one part of a larger delete; to restore all of it, ${remedy}`;
 }
 
-async function hasOtherPart(kv: Kvorum, revision: number, range: RangeSelection | undefined): Promise<boolean> {
+async function hasOtherPart(scan: Scan, revision: number, range: RangeSelection | undefined): Promise<boolean> {
+  const { kv, signal } = scan;
   const bounds = range?.prefix === undefined ? { ...range } : { start: range.prefix, end: prefixEnd(range.prefix) };
   const keys: Uint8Array[] = [];
-  for await (const { kind, key } of readChanges(kv, bounds, revision - 1, revision)) {
+  for await (const { kind, key } of readChanges(scan, bounds, revision - 1, revision)) {
     if (kind === 'put') return false;
     keys.push(key);
   }
@@ -47,20 +58,20 @@ async function hasOtherPart(kv: Kvorum, revision: number, range: RangeSelection 
   if (first === undefined || last === undefined) return false;
   // A range may select only a few keys of each part.
   const keysMin = range === undefined ? partKeysMin : 1;
-  const page = { revision, limit: 1, keysOnly: true };
+  const page = { revision, limit: 1, keysOnly: true, signal };
 
   const [next] = keys.length < keysMin ? [] : await kv.range({ ...bounds, ...page, after: last }).all();
   if (next !== undefined) {
-    for await (const { kind } of readChanges(kv, { key: next.key }, revision, revision + revisionsBetweenMax))
+    for await (const { kind } of readChanges(scan, { key: next.key }, revision, revision + revisionsBetweenMax))
       if (kind === 'delete') return true;
   }
 
   const [previous] = await kv.range({ ...bounds, ...page, after: first, reverse: true }).all();
   const gap = { start: previous === undefined ? bounds.start : keyAfter(previous.key), end: first };
   if (checkRange({ start: gap.start }).start === toByteString(first)) return false;
-  const since = await findReadableRevision(kv, first, revision);
+  const since = await findReadableRevision(scan, first, revision);
   let run = { revision: 0, count: 0 };
-  for await (const event of readChanges(kv, gap, since, revision - 1)) {
+  for await (const event of readChanges(scan, gap, since, revision - 1)) {
     if (event.kind === 'put') continue;
     run = { revision: event.revision, count: event.revision === run.revision ? run.count + 1 : 1 };
     if (run.count >= keysMin) return true;
@@ -69,10 +80,10 @@ async function hasOtherPart(kv: Kvorum, revision: number, range: RangeSelection 
 }
 
 /** Returns a revision as far as possible before `revision`, within a factor of two, that has not been compacted. */
-async function findReadableRevision(kv: Kvorum, key: Uint8Array, revision: number): Promise<number> {
+async function findReadableRevision({ kv, signal }: Scan, key: Uint8Array, revision: number): Promise<number> {
   for (let distance = Math.min(revisionsBetweenMax, revision - 1); distance > 1; distance >>= 1) {
     try {
-      await kv.get(key, { revision: revision - distance });
+      await kv.get(key, { revision: revision - distance, signal });
       return revision - distance;
     } catch (error) {
       if (!KvorumError.is(error, 'COMPACTED')) throw error;
@@ -82,12 +93,13 @@ async function findReadableRevision(kv: Kvorum, key: Uint8Array, revision: numbe
 }
 
 async function* readChanges(
-  kv: Kvorum,
+  { kv, signal }: Scan,
   selection: Bounds | { readonly key: Uint8Array },
   from: number,
   to: number,
 ): AsyncGenerator<WatchEvent, void> {
-  for (let page = await kv.changesSince(from, selection); ; page = await kv.changesSince(page.position, selection)) {
+  const options = { ...selection, signal };
+  for (let page = await kv.changesSince(from, options); ; page = await kv.changesSince(page.position, options)) {
     for (const event of page.events) {
       if (event.revision > to) return;
       yield event;

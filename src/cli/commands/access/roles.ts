@@ -1,7 +1,7 @@
 // `kvorum access role`: lists, stores and removes roles.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { AccessGrant, AccessTable, AccessVerb } from '../../../client/index.js';
+import type { Access, AccessGrant, AccessVerb, CallOptions } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
 import { addClientFlags, choiceListParser, type ClientFlags } from '../../terminal/options.js';
@@ -62,7 +62,8 @@ export function addRoleCommands(access: Command): void {
 
 function putRole(name: string, flags: PutFlags): Promise<void> {
   const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
-  const listLosses = ({ roles }: AccessTable): string[] => {
+  const readLosses = async (access: Access, options: CallOptions): Promise<string[]> => {
+    const roles = await access.roles(options);
     const { grants = [], verbs = [] } = roles.find((role) => role.name === name) ?? {};
     const kept = new Set(definition.grants.map(describeGrant));
     const lostGrants = grants.map(describeGrant).filter((grant) => !kept.has(grant));
@@ -71,8 +72,8 @@ function putRole(name: string, flags: PutFlags): Promise<void> {
       ...verbs.filter((verb) => flags.verb?.includes(verb) !== true).map((verb) => `the verb ${verb}`),
     ];
   };
-  return applyChange(flags, `stored the role ${name}`, async (access, options) => {
-    await warnOfLosses(access, `the role ${name}`, listLosses, 'put replaces all grants and verbs');
+  return applyChange(flags, `stored the role ${name}`, async (access, options, client) => {
+    await warnOfLosses(client, `the role ${name}`, readLosses, 'put replaces all grants and verbs');
     return access.putRole(definition, options);
   });
 }

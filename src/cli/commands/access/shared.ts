@@ -2,13 +2,8 @@
 // parsing repeatable options.
 
 import type { Command } from 'commander';
-import {
-  KvorumError,
-  type Access,
-  type AccessChangeOptions,
-  type AccessTable,
-  type AccessVersion,
-} from '../../../client/index.js';
+import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
+import { tryAdvisoryRead } from '../../advisory-read.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 
@@ -30,25 +25,29 @@ export function addAccessChangeCommand(group: Command, name: string): Command {
 export async function applyChange(
   flags: AccessChangeFlags,
   done: string,
-  action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,
+  action: (access: Access, options: AccessChangeOptions, client: Kvorum) => Promise<AccessVersion>,
 ): Promise<void> {
-  const { version } = await withAccessApi(flags, (access) => action(access, { ifVersion: flags.ifVersion }));
+  const options = flags.ifVersion === undefined ? {} : { ifVersion: flags.ifVersion };
+  const { version } = await withClient(flags, (client) => action(client.access, options, client));
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }
 
-/** Warns of what a `put` is about to remove. `listLosses` gets the current users and roles. */
+/** Warns of what a `put` is about to remove. `readLosses` compares it with the current user or role. */
 export async function warnOfLosses(
-  access: Access,
+  client: Kvorum,
   subject: string,
-  listLosses: (table: AccessTable) => readonly string[],
+  readLosses: (access: Access, options: CallOptions) => Promise<readonly string[]>,
   advice: string,
 ): Promise<void> {
-  const table = await access.table().catch((error: unknown) => {
+  const losses = await tryAdvisoryRead(client, {
+    subject: `the check of what ${subject} loses`,
+    advice,
+    needs: 'root',
     // The change itself then reports the missing right.
-    if (!KvorumError.is(error, 'DENIED')) throw error;
+    isQuietWithoutRights: true,
+    read: (options) => readLosses(client.access, options),
   });
-  const losses = table ? listLosses(table) : [];
-  if (losses.length > 0) printMessage(`warning: ${subject} loses ${losses.join(', ')}; ${advice}`);
+  if (losses?.length) printMessage(`warning: ${subject} loses ${losses.join(', ')}; ${advice}`);
 }
 
 /** A parser for an option that may be given several times. */

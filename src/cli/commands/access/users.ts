@@ -2,7 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { checkName } from '../../../client/access/arguments.js';
-import { KvorumError, type Access, type AccessTable, type AccessVersion } from '../../../client/index.js';
+import { KvorumError, type Access, type AccessVersion, type CallOptions } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { addClientFlags, integerParser, type ClientFlags } from '../../terminal/options.js';
@@ -96,7 +96,8 @@ function collectLimits(entries: readonly UserLimitEntry[]): Record<string, numbe
 
 function putUser(name: string, flags: PutFlags): Promise<void> {
   const definition = { name, roles: [...new Set(flags.role)], limits: collectLimits(flags.limit ?? []) };
-  const listLosses = ({ users }: AccessTable): string[] => {
+  const readLosses = async (access: Access, options: CallOptions): Promise<string[]> => {
+    const users = await access.users(options);
     const { roles = [], limits = {} } = users.find((user) => user.name === name) ?? {};
     const lostLimits = Object.entries(limits).filter(([limit]) => !Object.hasOwn(definition.limits, limit));
     return [
@@ -105,8 +106,8 @@ function putUser(name: string, flags: PutFlags): Promise<void> {
     ];
   };
   const advice = 'put replaces all roles and limits, and kvorum access user limit changes only limits';
-  return applyChange(flags, `stored the user ${name}`, async (access, options) => {
-    await warnOfLosses(access, `the user ${name}`, listLosses, advice);
+  return applyChange(flags, `stored the user ${name}`, async (access, options, client) => {
+    await warnOfLosses(client, `the user ${name}`, readLosses, advice);
     return access.putUser(definition, options);
   });
 }

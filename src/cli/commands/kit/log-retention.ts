@@ -2,12 +2,13 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
-import { KvorumError, type Kvorum } from '../../../client/index.js';
+import type { Kvorum } from '../../../client/index.js';
 import { countDue, type DueCounts } from '../../../kit/log/due.js';
 import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
 import { checkRetentionMs, checkWithinKeepMs, writeRetention } from '../../../kit/log/retention-setting.js';
 import { trimAll } from '../../../kit/log/retention.js';
 import { untrim } from '../../../kit/log/untrim.js';
+import { tryAdvisoryRead } from '../../advisory-read.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
 import { parseMilliseconds, withClient, type ClientFlags } from '../../terminal/options.js';
@@ -64,8 +65,8 @@ function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
-function describeDue(due: DueCounts | KvorumError): string {
-  if (due instanceof KvorumError) return `what is due for deletion could not be counted (${due.message})`;
+function describeDue(due: DueCounts | undefined): string {
+  if (due === undefined) return 'what is due for deletion could not be counted';
   const { events, streams, more } = due;
   if (events + streams === 0 && !more) return 'nothing is due for deletion now';
   const counts = `${formatCount(events, 'published event')} and ${formatCount(streams, 'finished stream')}`;
@@ -90,18 +91,22 @@ async function showOrSetRetention(
     const json = { retentionMs: retentionMs === Infinity ? null : retentionMs };
     if (wantedMs === undefined && !flags.dryRun) return writeRow(flags, json, [formatRetention(retentionMs)]);
     checkWithinKeepMs(keys, about, retentionMs);
-    const due = await countDue(client, keys, about, retentionMs).catch((error: unknown) => {
-      // The count is only information. It can time out, and needs rights that setting the retention does not.
-      if (flags.dryRun || !(error instanceof KvorumError)) throw error;
-      return error;
-    });
+    const count = (): Promise<DueCounts> => countDue(client, keys, about, retentionMs);
+    const due =
+      flags.dryRun || retentionMs === Infinity
+        ? await count()
+        : await tryAdvisoryRead(client, {
+            subject: 'the count of what is due for deletion',
+            needs: [{ prefix: keys.eventsPrefix }, { prefix: keys.finishedPrefix }],
+            read: count,
+          });
     const earlier =
       retentionMs === retentionMsOf(about) ? '' : ` instead of ${describeRetention(retentionMsOf(about))}`;
     const effect = `its events ${describeRetention(retentionMs)}${earlier}; ${describeDue(due)}`;
     if (flags.dryRun)
       return writeRow(flags, { ...json, dryRun: true, due }, [`dry run: ${prefix} would keep ${effect}`]);
     printMessage(escapeControls(`${prefix} will keep ${effect}`));
-    if (due instanceof KvorumError || due.events + due.streams > 0)
+    if (due === undefined || due.events + due.streams > 0)
       printMessage(
         'if that is a mistake, set the right retention, and then run kvorum log untrim while the history lasts',
       );
@@ -135,8 +140,11 @@ async function untrimLog(prefix: string, flags: ClientFlags & { readonly from: M
       `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
     ]);
     const about = await readSettings(client, keys);
-    const due = await countDue(client, keys, about, retentionMsOf(about));
-    if (due.events + due.streams > 0) {
+    const due = await tryAdvisoryRead(client, {
+      subject: 'the count of what is due for deletion',
+      read: () => countDue(client, keys, about, retentionMsOf(about)),
+    });
+    if (due !== undefined && due.events + due.streams > 0) {
       const retention = describeRetention(retentionMsOf(about));
       printMessage(`warning: the log keeps its events ${retention}, so ${describeDue(due)}`);
     }

@@ -2,9 +2,11 @@
 
 import { Option, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
+import type { Kvorum } from '../../../client/index.js';
 import { TaskAdmin } from '../../../kit/task/admin/admin.js';
 import { describeIgnoredLimits } from '../../../kit/task/stored/older-workers.js';
 import type { QueueLimits } from '../../../kit/task/types.js';
+import { tryAdvisoryRead } from '../../advisory-read.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
@@ -34,9 +36,10 @@ async function changeLimits(prefix: string, flags: LimitFlags): Promise<void> {
   const { running, starts, perMs, clear } = flags;
   if ((starts === undefined) !== (perMs === undefined)) throw new UsageError('give --starts and --per-ms together');
   const isChange = (clear ?? running ?? starts) !== undefined;
-  await changeAndPrintLimits(prefix, flags, async (admin) => {
+  await changeAndPrintLimits(prefix, flags, async (admin, client) => {
     if (!isChange) return;
-    if (clear === undefined) warnOfLostLimit(await admin.limits(), flags);
+    const check = { subject: 'the check for limits that are removed', needs: [{ prefix }], read: () => admin.limits() };
+    if (clear === undefined) warnOfLostLimit((await tryAdvisoryRead(client, check)) ?? {}, flags);
     await admin.limit({ running, starts, perMs });
   });
 }
@@ -51,11 +54,11 @@ function warnOfLostLimit({ running, starts, perMs }: QueueLimits, wanted: QueueL
 async function changeAndPrintLimits(
   prefix: string,
   flags: ClientFlags,
-  change: (admin: TaskAdmin) => Promise<void>,
+  change: (admin: TaskAdmin, client: Kvorum) => Promise<void>,
 ): Promise<void> {
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
-    await change(admin);
+    await change(admin, client);
     const [limits, counts] = await Promise.all([admin.limits(), admin.counts()]);
     const { isPaused, running, starts, perMs, ignoredBy, overdue = [] } = limits;
     const parts = [

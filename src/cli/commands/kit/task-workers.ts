@@ -4,9 +4,8 @@ import type { Command } from 'commander';
 import type { KvorumClient } from '../../../client/index.js';
 import type { LeaseOwner } from '../../../client/usage/inspection.js';
 import { TaskKeys } from '../../../kit/task/stored/layout.js';
-import { ownerLookupTimeoutMs, tryReadOwners } from '../../lease-owners.js';
+import { tryFindOwner, tryReadOwners } from '../../lease-owners.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
-import { printMessage } from '../../terminal/output.js';
 import { writeRow } from './shared.js';
 
 export function addWorkersCommand(command: Command): void {
@@ -22,7 +21,6 @@ async function printWorkers(client: KvorumClient, prefix: string, flags: ClientF
     client,
     entries.map(({ leaseId }) => leaseId),
     flags.timeout,
-    printMessage,
   );
   for (const { keyText, leaseId: lease } of entries) {
     const id = keyText.slice(workers.length);
@@ -36,10 +34,7 @@ export async function findWorkerOwner(
   client: KvorumClient,
   prefix: string,
   workerId: string,
-  timeoutMs: number,
 ): Promise<LeaseOwner | undefined> {
-  const registration = await client.get(new TaskKeys(prefix).workers + workerId);
-  if (registration === undefined) return undefined;
-  const owners = await tryReadOwners(client, [registration.leaseId], Math.min(timeoutMs, ownerLookupTimeoutMs));
-  return owners.get(registration.leaseId);
+  const key = new TaskKeys(prefix).workers + workerId;
+  return (await tryFindOwner(client, async (options) => (await client.get(key, options))?.leaseId))?.owner;
 }

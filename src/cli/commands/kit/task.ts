@@ -146,7 +146,7 @@ async function showTask(
     const details = await new TaskAdmin(client, prefix).inspect(id, { charactersMax: flags.maxLength });
     if (details === undefined) throw taskNotFoundError(prefix, id);
     const { worker } = details;
-    const workerOwner = worker === undefined ? undefined : await findWorkerOwner(client, prefix, worker, flags.timeout);
+    const workerOwner = worker === undefined ? undefined : await findWorkerOwner(client, prefix, worker);
     if (flags.json) await writeJson({ ...details, workerOwner });
     else await writeLine(formatTaskDetails(details, workerOwner).join('\n'));
   });

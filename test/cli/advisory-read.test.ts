@@ -1,0 +1,46 @@
+// Reads that only improve a command's message.
+
+import { afterEach, expect, test, vi } from 'vitest';
+import { tryAdvisoryRead, type AdvisoryRead } from '../../src/cli/advisory-read.js';
+import { printMessage } from '../../src/cli/terminal/output.js';
+import { testCluster } from '../../src/sim/index.js';
+
+vi.mock('../../src/cli/terminal/output.js', () => ({ printMessage: vi.fn() }));
+afterEach(() => vi.mocked(printMessage).mockClear());
+
+const messages = () => vi.mocked(printMessage).mock.calls.flat();
+const subject = 'the check';
+
+test('a read that fails or hangs is skipped within a second, with a message', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  expect(await tryAdvisoryRead(kv, { subject, read: () => Promise.reject(new Error('bad\n')) })).toBeUndefined();
+  const startMs = kv.clock.nowMs();
+  const read = vi.fn<AdvisoryRead<never>['read']>(() => new Promise(() => undefined));
+  expect(await tryAdvisoryRead(kv, { subject, advice: 'look yourself', needs: 'root', read })).toBeUndefined();
+  expect(kv.clock.nowMs() - startMs).toBeCloseTo(1_000, -1);
+  expect(read.mock.calls[0]?.[0].signal.aborted).toBe(true);
+  expect(messages()).toEqual([
+    expect.stringMatching(/^skipped the check \(bad\\.+\)$/),
+    'skipped the check (it took more than 1000 ms); look yourself',
+  ]);
+});
+
+test('a read is sent only if the caller has its rights', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const { access } = cluster.client();
+  await access.putRole({ name: 'jobs', grants: [{ prefix: 'jobs/', read: true }] });
+  await access.putUser({ name: 'admin', roles: ['root'] });
+  await access.putUser({ name: 'cron', roles: ['jobs'] });
+  const root = cluster.client({ token: (await access.createToken('admin')).token });
+  const cron = cluster.client({ token: (await access.createToken('cron')).token });
+  const check = { subject, read: () => Promise.resolve('read') };
+  expect(await tryAdvisoryRead(cron, { ...check, needs: 'root' })).toBe('read');
+  await root.access.enable();
+  expect(await tryAdvisoryRead(root, { ...check, needs: 'root' })).toBe('read');
+  expect(await tryAdvisoryRead(cron, { ...check, needs: [{ prefix: 'jobs/a/' }] })).toBe('read');
+  expect(await tryAdvisoryRead(cron, { ...check, needs: 'root', isQuietWithoutRights: true })).toBeUndefined();
+  expect(messages()).toEqual([]);
+  expect(await tryAdvisoryRead(cron, { ...check, needs: [{ key: 'jobs/a' }, { prefix: 'j' }] })).toBeUndefined();
+  expect(messages()).toEqual(['skipped the check (it needs the right to read more keys)']);
+});
