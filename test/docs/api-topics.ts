@@ -61,7 +61,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic('Handle errors', 'KvorumError', /error|^Outcome$/i),
   ],
   'kvorum/testing': [
-    topic('Search for bugs', 'explore ExploreWorld', /^(Explore|Service|Scenario|FaultKind)/),
+    topic('Search for bugs', 'explore ExploreWorld', /^(Explore|Service|Scenario|FaultKind|Partner)/),
     topic('Test a service', 'testCluster TestCluster', /^(Test|Wait|Skip|NodeView|KvorumClient)/),
     topic(
       'Check a history',

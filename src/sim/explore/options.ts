@@ -1,6 +1,7 @@
 // Validates the arguments of `explore` and of a scenario's services.
 
 import {
+  checkBooleanOption,
   checkSignal,
   checkTimeout,
   copyOptions,
@@ -9,12 +10,22 @@ import {
 } from '../../client/arguments.js';
 import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
 import { checkInteger, seedMax } from '../testing/arguments.js';
-import { faultKinds, faultsPerRunMax, needsFollowers, outageMsMax, variantsByKind, type RunPlan } from './plan.js';
-import type { ExploreFault, ExploreOptions, FaultKind, ServiceOptions } from './types.js';
+import {
+  faultKinds,
+  faultsPerRunMax,
+  needsFollowers,
+  optionalKinds,
+  outageMsMax,
+  variantsByKind,
+  type RunPlan,
+} from './plan.js';
+import { isWrappable } from './run/partner-wrapper.js';
+import type { ExploreFault, ExploreOptions, FaultKind, PartnerOptions, ServiceOptions } from './types.js';
 
 export interface ExploreSettings {
   readonly runsMax: number | undefined;
   readonly seed: number;
+  /** The kinds that `exclude` names, and the optional ones that `include` does not. */
   readonly excludedKinds: readonly FaultKind[];
   readonly replay: RunPlan | undefined;
   readonly signal: AbortSignal | undefined;
@@ -36,13 +47,13 @@ export function requireFunction(value: unknown, name: string): void {
 }
 
 export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
-  const given = copyOptions(options, 'explore', ['runs', 'seed', 'exclude', 'replay', 'signal', 'log']);
-  const { exclude = [], log = writeToStderr } = given;
+  const given = copyOptions(options, 'explore', ['runs', 'seed', 'exclude', 'include', 'replay', 'signal', 'log']);
+  const { exclude = [], include = [], log = writeToStderr } = given;
   requireFunction(log, 'log');
-  if (!Array.isArray(exclude)) {
-    throw invalidArgumentError(`exclude must be an array of kinds of fault, not ${describeArgument(exclude)}`);
-  }
-  const excludedKinds = exclude.map(checkKind);
+  const includedKinds = checkKinds(include, 'include');
+  const excludedKinds = [
+    ...new Set([...checkKinds(exclude, 'exclude'), ...optionalKinds.filter((kind) => !includedKinds.includes(kind))]),
+  ];
   if (faultKinds.every((kind) => excludedKinds.includes(kind))) {
     throw invalidArgumentError('exclude names every kind of fault, which leaves nothing to try');
   }
@@ -56,12 +67,25 @@ export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
   };
 }
 
-export function checkService(name: unknown, start: unknown, options: ServiceOptions): ServiceSettings {
-  if (typeof name !== 'string' || !/^[\w.-]{1,40}$/.test(name)) {
-    throw invalidArgumentError(
-      `the name of a service must have 1 to 40 letters, digits, ".", "_" or "-", not ${describeArgument(name)}`,
-    );
+function checkName(name: unknown, what: string): void {
+  if (typeof name === 'string' && /^[\w.-]{1,40}$/.test(name)) return;
+  throw invalidArgumentError(
+    `the name of a ${what} must have 1 to 40 letters, digits, ".", "_" or "-", not ${describeArgument(name)}`,
+  );
+}
+
+export function checkPartner(name: unknown, fake: unknown, options: PartnerOptions): PartnerOptions {
+  checkName(name, 'partner');
+  if (!isWrappable(fake)) {
+    throw invalidArgumentError(`a partner must be a function or an object with methods, not ${describeArgument(fake)}`);
   }
+  const given = copyOptions(options, 'partner', ['failure']);
+  if (given.failure !== undefined) requireFunction(given.failure, 'failure');
+  return given;
+}
+
+export function checkService(name: unknown, start: unknown, options: ServiceOptions): ServiceSettings {
+  checkName(name, 'service');
   requireFunction(start, 'the second argument of service');
   const { instances, timeoutMs, retry } = copyOptions(options, 'service', ['instances', 'timeoutMs', 'retry']);
   if (retry !== undefined) requireFunction(retry, 'retry');
@@ -76,6 +100,11 @@ function writeToStderr(text: string): void {
   process.stderr.write(`${text}\n`);
 }
 
+function checkKinds(given: unknown, option: string): FaultKind[] {
+  if (Array.isArray(given)) return given.map(checkKind);
+  throw invalidArgumentError(`${option} must be an array of kinds of fault, not ${describeArgument(given)}`);
+}
+
 function checkKind(given: unknown): FaultKind {
   const kind = faultKinds.find((known) => known === given);
   if (kind !== undefined) return kind;
@@ -85,7 +114,8 @@ function checkKind(given: unknown): FaultKind {
 }
 
 function checkReplay(replay: RunPlan): RunPlan {
-  const { seed, nodes, outageMs, faults } = copyOptions(replay, 'replay', ['seed', 'nodes', 'outageMs', 'faults']);
+  const fields = ['seed', 'nodes', 'outageMs', 'faults', 'stickyCaller'];
+  const { seed, nodes, outageMs, faults, stickyCaller } = copyOptions(replay, 'replay', fields);
   if (!Array.isArray(faults) || faults.length > faultsPerRunMax) {
     throw invalidArgumentError(
       `replay.faults must be an array of at most ${faultsPerRunMax} faults; copy the whole line`,
@@ -100,6 +130,7 @@ function checkReplay(replay: RunPlan): RunPlan {
     nodes,
     outageMs: checkInteger(outageMs ?? null, 'replay.outageMs', 1_000, outageMsMax, 1),
     faults: checkedFaults,
+    ...(checkBooleanOption(stickyCaller, 'replay.stickyCaller') && { stickyCaller: true }),
   };
 }
 

@@ -15,9 +15,19 @@ export const variantsByKind: Readonly<Record<FaultKind, readonly ExploreFault['v
   compaction: ['watchers', 'ownWatch'],
   lag: ['otherFollower'],
   failover: [],
+  partnerError: [],
+  partnerNoResponse: [],
+  partnerDelay: ['long'],
+  slow: [],
+  deploy: ['after', 'otherInstance'],
+  clockSkew: ['ahead'],
+  stickyCaller: [],
 };
 
 export const faultKinds = Object.keys(variantsByKind) as FaultKind[];
+/** Scenarios may rely on equal clocks, so this kind is tried only on request. */
+export const optionalKinds: readonly FaultKind[] = ['clockSkew'];
+export const clockSkewMs = 1_000;
 
 /** Outages outlast every TTL and timeout up to this length. */
 export const outlastedMsMax = 120_000;
@@ -31,7 +41,13 @@ export function needsFollowers({ kind }: FaultForm): boolean {
 }
 
 export function strikesAfterResult({ kind, variant }: FaultForm): boolean {
-  return kind === 'crashAfter' || variant === 'after';
+  if (kind === 'partnerDelay') return variant === undefined;
+  return kind === 'crashAfter' || kind === 'slow' || kind === 'partnerNoResponse' || variant === 'after';
+}
+
+/** The address of the start of an instance, at which its clock is set. */
+export function startAddress(service: string): string {
+  return `${service}: start`;
 }
 
 export function withFault(plan: RunPlan, fault: ExploreFault): RunPlan {

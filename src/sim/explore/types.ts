@@ -12,9 +12,29 @@ import type { KvorumClient } from '../../client/client.js';
  * - `lag`: a follower falls behind, with the watches and weak reads that it serves.
  * - `compaction`: the history is compacted while an instance is down or cut off.
  * - `failover`: the leading node loses power.
+ * - `slow`: one response takes a second, so other work overtakes it.
+ * - `deploy`: the instance gets SIGTERM, takes no new calls, and is killed if it still runs after 30 s.
+ * - `partnerError`, `partnerNoResponse`: a call to a partner fails without an effect, or after its effect.
+ * - `partnerDelay`: a call to a partner takes a second, or as long as an outage.
+ * - `stickyCaller`: after another fault, the caller retries at the same instance, which shows one that stays broken.
+ * - `clockSkew`: the clock of one instance is a second behind or ahead. It is tried only if `include` names it.
  */
 export type FaultKind =
-  'crashBefore' | 'crashAfter' | 'freeze' | 'noResponse' | 'cutOff' | 'lag' | 'compaction' | 'failover';
+  | 'crashBefore'
+  | 'crashAfter'
+  | 'freeze'
+  | 'noResponse'
+  | 'cutOff'
+  | 'lag'
+  | 'compaction'
+  | 'failover'
+  | 'slow'
+  | 'deploy'
+  | 'partnerError'
+  | 'partnerNoResponse'
+  | 'partnerDelay'
+  | 'stickyCaller'
+  | 'clockSkew';
 
 /** One fault of a run. */
 export interface ExploreFault {
@@ -24,7 +44,7 @@ export interface ExploreFault {
   /** Which of the requests that match `at` it hits, from 1. */
   readonly nth: number;
   /** The form of the fault, if it is not the usual one. */
-  readonly variant?: 'brief' | 'after' | 'watchers' | 'ownWatch' | 'otherFollower';
+  readonly variant?: 'brief' | 'after' | 'watchers' | 'ownWatch' | 'otherFollower' | 'otherInstance' | 'long' | 'ahead';
 }
 
 /** Everything that determines one run. Copy it from the error of `explore`. */
@@ -34,6 +54,8 @@ export interface ExploreReplay {
   /** How long a freeze or a network fault lasts, in virtual milliseconds. */
   readonly outageMs: number;
   readonly faults: readonly ExploreFault[];
+  /** Whether the caller retries at the instance that has thrown an error. */
+  readonly stickyCaller?: boolean;
 }
 
 /** Options of `explore`. */
@@ -47,7 +69,9 @@ export interface ExploreOptions {
   readonly seed?: number | undefined;
   /** The kinds of fault to leave out. */
   readonly exclude?: readonly FaultKind[] | undefined;
-  /** Repeats one run instead of searching. `runs`, `seed` and `exclude` then have no effect. */
+  /** The kinds of fault to add to the default ones. Only `clockSkew` is not among those. */
+  readonly include?: readonly FaultKind[] | undefined;
+  /** Repeats one run instead of searching. `runs`, `seed`, `exclude` and `include` then have no effect. */
   readonly replay?: ExploreReplay | undefined;
   /** Ends the search, which then rejects with ABORTED. */
   readonly signal?: AbortSignal | undefined;
@@ -84,8 +108,8 @@ export interface ServiceOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Whether the caller retries after this error. A crashed instance gives UNAVAILABLE and a silent one TIMEOUT, both with
-   * the outcome `unknown`. By default, the caller retries kvorum's retryable errors and, once a fault has fired, every
-   * error. It gives up two minutes after the last fault. A failed assertion is never retried.
+   * the outcome `unknown`. By default, the caller retries those two, kvorum's retryable errors and, once a fault has
+   * fired, every error. It gives up two minutes after the last fault. A failed assertion is never retried.
    */
   readonly retry?: ((error: unknown) => boolean) | undefined;
 }
@@ -97,6 +121,36 @@ export interface ServiceOptions {
 export type ServiceCaller<Service> = <Result>(
   request: (service: Service) => Result | PromiseLike<Result>,
 ) => Promise<Result>;
+
+/** A call to a partner that a fault makes fail. */
+export interface PartnerFailure {
+  /** After `partnerNoResponse`, the fake has executed the call. After `partnerError`, it has not. */
+  readonly kind: 'partnerError' | 'partnerNoResponse';
+  /** The name of the method, such as `charges.create`. It is empty if the partner is a function. */
+  readonly method: string;
+  readonly args: readonly unknown[];
+}
+
+/** Options of a fake partner. */
+export interface PartnerOptions {
+  /**
+   * Makes the result of a failed call, such as a response with status 503. If it throws or returns an error, the call
+   * rejects with that. By default, the call rejects with an error whose `code` is ECONNREFUSED if it had no effect, and
+   * ECONNRESET if its response was lost.
+   */
+  readonly failure?: ((call: PartnerFailure) => unknown) | undefined;
+}
+
+/** A fake as the services see it: each of its functions returns a promise. */
+export type Partner<Fake> = Fake extends (...args: never[]) => PromiseLike<unknown>
+  ? Fake
+  : Fake extends (...args: infer Args) => infer Result
+    ? (...args: Args) => Promise<Awaited<Result>>
+    : Fake extends Iterable<unknown> | Date
+      ? Fake
+      : Fake extends object
+        ? { [Name in keyof Fake]: Partner<Fake[Name]> }
+        : Fake;
 
 /** What a scenario works with. Each run has a new one, with an empty cluster. */
 export interface ExploreWorld {
@@ -122,6 +176,24 @@ export interface ExploreWorld {
     options?: ServiceOptions,
   ): ServiceCaller<Service>;
   /**
+   * Wraps the fake of another system: a function, or an object with methods. The services' calls to it appear in the
+   * story and get faults. Every call returns a promise, and ends early if an `AbortSignal` among its arguments aborts.
+   * `name` follows the rule for services.
+   *
+   * @example
+   * ```ts
+   * import { explore } from 'kvorum/testing';
+   *
+   * await explore(async (world) => {
+   *   const charged = new Set<string>();
+   *   const bank = world.partner('bank', { charge: (order: string) => void charged.add(order) });
+   *   const call = world.service('shop', () => ({ pay: (order: string) => bank.charge(order) }));
+   *   await call((shop) => shop.pay('o1'));
+   * });
+   * ```
+   */
+  partner<Fake extends object>(name: string, fake: Fake, options?: PartnerOptions): Partner<Fake>;
+  /**
    * Waits until all faults have ended, the leases of dead instances have expired, and background work is done. No fault
    * is injected after the scenario's last `settle`.
    *
@@ -138,7 +210,7 @@ export interface ExploreWorld {
    */
   settle(): Promise<void>;
   /**
-   * Adds a line to the story of a failure, such as a call to a fake partner.
+   * Adds a line to the story of a failure.
    *
    * @example
    * ```ts

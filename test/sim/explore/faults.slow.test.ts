@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../../src/client/index.js';
+import { faultKinds } from '../../../src/sim/explore/plan.js';
 import type { Scenario } from '../../../src/sim/index.js';
 import { failureOf, faultsOf, only, replayOf, search } from './searches.js';
 
@@ -111,7 +112,9 @@ describe('a fault of the instance that writes', () => {
 
   test('the correct services pass all kinds of fault', async () => {
     const { tried } = await search(deposits(depositOnce), { runs: 30 });
-    expect(tried.find(({ request }) => request.includes('increment'))?.faults).toHaveLength(8);
+    expect(tried.find(({ request }) => request.includes('increment'))?.faults).toEqual(
+      expect.arrayContaining([...faultKinds.slice(0, 8)]),
+    );
     await search(lockedWrites(true, 15_000), { ...only('freeze', 'cutOff'), runs: 25 });
   });
 });

@@ -257,6 +257,7 @@ describe('a bad scenario', () => {
     [{ run: 5 }, 'run is not an option of explore'],
     [{ runs: 0 }, 'runs must be an integer 1 .. 100000'],
     [{ exclude: ['crash'] }, 'is not a kind of fault; the kinds are crashAfter'],
+    [{ include: 'clockSkew' }, 'include must be an array'],
     [only(), 'leaves nothing to try'],
     [{ replay: 'seed 1' }, 'replay takes an object'],
     [{ replay: { ...replay, seed: undefined } }, 'replay.seed must be an integer'],

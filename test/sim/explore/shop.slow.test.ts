@@ -6,7 +6,7 @@ import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal } from '../../../src/kit/index.js';
 import type { ExploreWorld } from '../../../src/sim/index.js';
 import { isFullRun } from '../../iterations.js';
-import { search } from './searches.js';
+import { only, search } from './searches.js';
 
 type Partner = (method: string, input: { readonly id: string }) => Promise<unknown>;
 
@@ -20,26 +20,31 @@ vi.mock('kvorum/kit', () => import('../../../src/kit/index.js'));
 vi.mock('../../../examples/shop/services/rpc.js', () => ({
   createRpcClient: (_kv: Kvorum, name: string) => partners.get(name),
 }));
-vi.mock('../../../examples/shop/services/outside.js', () => ({ callOutside: () => undefined }));
+vi.mock('../../../examples/shop/services/outside.js', () => ({
+  callOutside: (name: string, id: string) => partners.get(name)?.('ship', { id }),
+}));
 
 /** Keeps one row for each step, like the real participants. */
 function addParticipant(world: ExploreWorld, name: string): Map<string, string> {
   const stateByStep = new Map<string, string>();
-  partners.set(name, async (method, { id }) => {
+  const participant: Partner = async (method, { id }) => {
     if (method === 'forget') return undefined;
     const state = stateByStep.get(id);
-    world.note(`${name}: ${method} ${id}`);
     if (method === 'hold' && state === 'release') throw new Fatal('the hold was already released');
     if (method === 'confirm') expect(state).toMatch(/hold|confirm/);
     if (method === 'release') expect(state).not.toBe('confirm');
     if (method !== 'hold' || state === undefined) stateByStep.set(id, method);
     await sleep(20);
     return 100;
-  });
+  };
+  partners.set(name, world.partner(name, participant));
   return stateByStep;
 }
 
-test('the checkout either completes, or undoes all of its steps', async () => {
+test.each([
+  ['a crash', { runs: 10 }, 'saga * begins step "address"'],
+  ['a lost response of a partner', { ...only('partnerNoResponse'), runs: 10 }, 'order: call inventory'],
+])('after %s, the checkout either completes, or undoes all of its steps', async (_name, options, request) => {
   const modulePath = '../../../examples/shop/services/order.js';
   const { start } = (await import(modulePath)) as { start(kv: Kvorum, supervise: unknown): Promise<OrderService> };
   const supervise = (running: { on(name: 'error', listener: () => void): unknown }) =>
@@ -47,7 +52,11 @@ test('the checkout either completes, or undoes all of its steps', async () => {
   const { tried } = await search(
     async (world) => {
       const participants = [addParticipant(world, 'inventory'), addParticipant(world, 'payment')];
-      partners.set('user', async (_method, user) => ({ country: String(user) === 'penguin' ? 'AQ' : 'NO' }));
+      const findUser: Partner = async (_method, user) => ({ country: String(user) === 'penguin' ? 'AQ' : 'NO' });
+      partners.set('user', world.partner('user', findUser));
+      const shipments = new Set<string>();
+      const ship: Partner = async (_method, { id }) => void shipments.add(id);
+      partners.set('carrier', world.partner('carrier', ship));
       const call = world.service('order', (kv) => start(kv, supervise));
       const orders = ['ada', 'penguin'].map((user) => ({ order: `${Date.now()}-${user}`, user, sku: 'tea', count: 1 }));
       for (const order of orders) await call((service) => service.place(order));
@@ -55,9 +64,10 @@ test('the checkout either completes, or undoes all of its steps', async () => {
       const statuses = await Promise.all(orders.map(({ order }) => call((service) => service.status(order))));
       expect(statuses.map(({ state }) => state)).toEqual(['completed', 'rejected']);
       for (const rows of participants) expect([...rows.values()].sort()).toEqual(['confirm', 'release']);
+      expect(shipments.size).toBe(2);
     },
-    isFullRun ? {} : { runs: 10 },
+    isFullRun ? { ...options, runs: undefined } : options,
   );
 
-  expect(tried.map(({ request }) => request).join()).toContain('saga * begins step "address"');
+  expect(tried.map((kind) => kind.request).join()).toContain(request);
 });

@@ -6,6 +6,7 @@ import type { TimerHandle } from '../../../base/env.js';
 import { Prng, randomUint32 } from '../../../base/prng.js';
 import type { VirtualProcess } from '../../world/machine/process.js';
 import { captureCallSite, formatCallSite, type CallSite } from '../requests/call-sites.js';
+import { lendExitCode, type ExitCode } from './exit-code.js';
 
 export interface HostContext {
   readonly host: Host;
@@ -15,10 +16,18 @@ export interface HostContext {
   readonly kitCall?: { site?: CallSite } | undefined;
 }
 
-export const hostContext = new AsyncLocalStorage<HostContext>();
+const { EventEmitter } = process.getBuiltinModule('node:events');
+
+export const scenarioName = 'scenario';
+
+export const hostContext = new AsyncLocalStorage<HostContext | undefined>();
 
 export function currentHost(): Host | undefined {
   return hostContext.getStore()?.host;
+}
+
+export function runOutsideHosts<T>(action: () => T): T {
+  return hostContext.run(undefined, action);
 }
 
 /** The user's line that the running code works for. `isForStory` makes it exact. */
@@ -29,9 +38,17 @@ export function findCallSite(isForStory: boolean): CallSite | undefined {
   return site ?? context?.origin ?? context?.kitCall?.site;
 }
 
+export type UncaughtOrigin = 'uncaughtException' | 'unhandledRejection' | 'abort';
+
 export interface HostEvents {
   /** An exception or a rejection that nothing has handled. */
-  onUncaught(error: unknown): void;
+  onUncaught(error: unknown, origin: UncaughtOrigin, promise?: unknown): void;
+  /** The user's code has called `process.exit`, which then throws `error`. */
+  onExit(code: number, error: Error): void;
+  /** The user's code has sent a signal to its own process. */
+  onSignal(signal: string): void;
+  /** The user's code has passed a signal to `process.emit`. Returns whether it has listeners. */
+  emitSignal(signal: string): boolean;
   /** The user's code has set a timer. */
   onTimerSet(delayMs: number): void;
   /** The user's code will never return to the event loop. */
@@ -48,6 +65,10 @@ export class Host {
   readonly random: Prng;
   /** The timers whose number the user's code has taken, and may pass to `clearTimeout`. */
   readonly timersById = new Map<number, { close(): unknown }>();
+  /** What the host's code has registered with `process.on`. */
+  readonly listeners = new EventEmitter().setMaxListeners(0);
+  exitCode: ExitCode;
+  private keepAliveCount = 0;
   private readonly context: HostContext = { host: this };
   private clockReadAtMs = 0;
   private clockReadCount = 0;
@@ -66,6 +87,21 @@ export class Host {
     return this.process.state === 'dead';
   }
 
+  /** Whether a timer or a call is pending that would keep a Node process from ending. */
+  get isKeptAlive(): boolean {
+    return this.keepAliveCount > 0;
+  }
+
+  /** Keeps the process from ending by itself until the returned function is called. */
+  keepAlive(): () => void {
+    let isReleased = false;
+    this.keepAliveCount++;
+    return () => {
+      if (!isReleased) this.keepAliveCount--;
+      isReleased = true;
+    };
+  }
+
   /** Virtual time stands still while code runs, so only an exception can end a loop that waits for the clock. */
   readClock(): VirtualProcess['clock'] {
     const { clock } = this.process;
@@ -82,11 +118,12 @@ export class Host {
 
   /** Runs `callback` now, as this host's code. */
   run(callback: () => void): void {
+    lendExitCode(this);
     hostContext.run(this.context, () => {
       try {
         callback();
       } catch (error) {
-        this.events.onUncaught(error);
+        this.events.onUncaught(error, 'uncaughtException');
       }
     });
   }

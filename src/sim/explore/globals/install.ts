@@ -3,7 +3,8 @@
 
 import { syncBuiltinESMExports } from 'node:module';
 import { currentHost, hostContext } from './host.js';
-import { listReplacements, type Replacement, type VirtualFunction } from './replacements.js';
+import { listReplacements } from './replacements.js';
+import type { Replacement, VirtualFunction } from './types.js';
 
 type AnyFunction = (...parameters: unknown[]) => unknown;
 

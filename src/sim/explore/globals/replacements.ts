@@ -2,20 +2,10 @@
 // not imported, because a namespace cannot be changed, and ts-jest has no default import without an option.
 
 import { toHex } from '../../../base/bytes.js';
-import { KvorumError } from '../../../base/errors.js';
 import type { Host } from './host.js';
+import { processReplacements } from './process.js';
 import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
-
-/** Takes the place of a function while a host's code calls it. `callReal` makes the original call. */
-export type VirtualFunction = (host: Host, parameters: never, callReal: () => unknown) => unknown;
-
-export interface Replacement {
-  readonly owner: object;
-  readonly name: string;
-  readonly call: VirtualFunction;
-  /** What `util.promisify` makes of it. */
-  readonly promisified?: VirtualFunction;
-}
+import type { Replacement, VirtualFunction } from './types.js';
 
 type Callback = (...parameters: unknown[]) => void;
 type PromiseParameters = [value?: unknown, options?: object];
@@ -127,33 +117,6 @@ function randomReplacements(): Replacement[] {
   ];
 }
 
-/** In Node, an unhandled rejection ends the process. Here it must end the instance, and not the test runner. */
-function emit(host: Host, [event, error]: [string, unknown], callReal: () => unknown): unknown {
-  if (event !== 'unhandledRejection' && event !== 'uncaughtException') return callReal();
-  host.events.onUncaught(error);
-  return true;
-}
-
-/** A service may exit when it loses its lock. The error stops the code that follows, and is what its caller gets. */
-function exit(host: Host, [code = 0]: [(number | string)?]): never {
-  const error = new KvorumError('UNAVAILABLE', `${host.name} called process.exit(${code})`, { outcome: 'unknown' });
-  host.events.onUncaught(error);
-  throw error;
-}
-
-/** The kit warns of each failed request and lost lease, which would fill the terminal during a search. */
-function emitWarning(host: Host, [warning]: [string | Error], callReal: () => unknown): void {
-  const text = typeof warning === 'string' ? warning : warning.message;
-  if (!host.events.captureWarning(text)) callReal();
-}
-
 export function listReplacements(): Replacement[] {
-  return [
-    ...timerReplacements(),
-    ...clockReplacements(),
-    ...randomReplacements(),
-    { owner: process, name: 'emit', call: emit },
-    { owner: process, name: 'exit', call: exit },
-    { owner: process, name: 'emitWarning', call: emitWarning },
-  ];
+  return [...timerReplacements(), ...clockReplacements(), ...randomReplacements(), ...processReplacements()];
 }

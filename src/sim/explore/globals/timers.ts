@@ -1,5 +1,6 @@
 // Node's timer functions in virtual time, for the code of one host.
 
+import { AsyncResource } from 'node:async_hooks';
 import type { TimerHandle } from '../../../base/env.js';
 import { timeoutMsMax } from '../../../wire/limits.js';
 import type { Host } from './host.js';
@@ -8,6 +9,7 @@ type TimerCallback = (...parameters: unknown[]) => void;
 
 interface TimerOptions {
   readonly signal?: AbortSignal | undefined;
+  readonly ref?: boolean | undefined;
 }
 
 /** An immediate takes some time, so that a loop of them lets the cluster make progress. */
@@ -25,12 +27,16 @@ export class VirtualTimer {
   #handle: TimerHandle;
   #id: number | undefined;
   #isClosed = false;
+  #isPending = false;
   #hasRef = true;
+  #releaseProcess: (() => void) | undefined;
 
   constructor(host: Host, delayMs: number, isRepeating: boolean, callback: TimerCallback, parameters: unknown[]) {
     this.#host = host;
     this.#delayMs = delayMs;
-    this.#callback = () => callback.apply(this, parameters);
+    // As in Node, the callback runs in the asynchronous context that has set the timer.
+    const resource = new AsyncResource('VirtualTimer', { requireManualDestroy: true });
+    this.#callback = () => resource.runInAsyncScope(() => host.run(() => callback.apply(this, parameters)));
     this.#isRepeating = isRepeating;
     host.events.onTimerSet(delayMs);
     this.refresh();
@@ -41,26 +47,25 @@ export class VirtualTimer {
     this.#host.clearTimer(this.#handle);
     this.#handle = this.#host.setTimer(this.#delayMs, () => {
       if (this.#isRepeating) this.refresh();
+      else this.#update(false, this.#hasRef);
       this.#callback();
     });
-    return this;
+    return this.#update(true, this.#hasRef);
   }
 
   close(): this {
     this.#isClosed = true;
     this.#host.clearTimer(this.#handle);
     if (this.#id !== undefined) this.#host.timersById.delete(this.#id);
-    return this;
+    return this.#update(false, this.#hasRef);
   }
 
   ref(): this {
-    this.#hasRef = true;
-    return this;
+    return this.#update(this.#isPending, true);
   }
 
   unref(): this {
-    this.#hasRef = false;
-    return this;
+    return this.#update(this.#isPending, false);
   }
 
   hasRef(): boolean {
@@ -76,6 +81,14 @@ export class VirtualTimer {
   [Symbol.dispose](): void {
     this.close();
   }
+
+  #update(isPending: boolean, hasRef: boolean): this {
+    this.#isPending = isPending;
+    this.#hasRef = hasRef;
+    this.#releaseProcess?.();
+    this.#releaseProcess = isPending && hasRef ? this.#host.keepAlive() : undefined;
+    return this;
+  }
 }
 
 /** Node's rule for the delay of a timer. */
@@ -85,7 +98,12 @@ export function toDelayMs(given: unknown): number {
 }
 
 /** The `setTimeout` of node:timers/promises. */
-export function sleep(host: Host, delayMs: number, value?: unknown, { signal }: TimerOptions = {}): Promise<unknown> {
+export function sleep(
+  host: Host,
+  delayMs: number,
+  value?: unknown,
+  { signal, ref }: TimerOptions = {},
+): Promise<unknown> {
   if (signal?.aborted === true) return Promise.reject(abortError(signal));
   return new Promise((resolve, reject) => {
     const onDue = (): void => {
@@ -93,6 +111,7 @@ export function sleep(host: Host, delayMs: number, value?: unknown, { signal }: 
       resolve(value);
     };
     const timer = new VirtualTimer(host, delayMs, false, onDue, []);
+    if (ref === false) timer.unref();
     const onAbort = (): void => {
       timer.close();
       reject(abortError(signal));
@@ -106,7 +125,7 @@ export async function* tick(
   host: Host,
   delayMs: number,
   value?: unknown,
-  { signal }: TimerOptions = {},
+  { signal, ref }: TimerOptions = {},
 ): AsyncGenerator<unknown> {
   let unreadCount = 0;
   let wake = (): void => undefined;
@@ -116,6 +135,7 @@ export async function* tick(
     wake();
   };
   const timer = new VirtualTimer(host, delayMs, true, onDue, []);
+  if (ref === false) timer.unref();
   signal?.addEventListener('abort', onAbort);
   try {
     while (signal?.aborted !== true) {

@@ -7,7 +7,7 @@ import type { RunOutcome } from '../run/run.js';
 import type { RunEnd } from '../run/stage.js';
 import type { ExploreFault } from '../types.js';
 import { errorSignature, fullMessage, isError, withMessage } from './errors.js';
-import { explainFault } from './fault-words.js';
+import { explainFaults } from './fault-words.js';
 import { tellStory } from './story.js';
 
 const likelyCauses =
@@ -36,7 +36,7 @@ export function bugError(outcome: RunOutcome, runNumber?: number): Error {
     outcome,
     `${subject} ${end.type === 'hung' ? 'hangs' : 'fails'} with ${countOf(firedFaults.length, 'fault')}`,
     [
-      ...new Set(firedFaults.map(explainFault)),
+      ...explainFaults(firedFaults, plan),
       ...warnOfSlowRecovery(outcome),
       `Repeat it with the option ${formatReplay(plan)}`,
     ],

@@ -1,7 +1,9 @@
 // Says what each fault does, and what a service must expect of it.
 
-import type { RunPlan } from '../plan.js';
+import { clockSkewMs, type RunPlan } from '../plan.js';
 import { nodeFaultMs } from '../run/faults.js';
+import { graceMs } from '../run/lifecycle.js';
+import { partnerDelayMs } from '../run/partner.js';
 import type { ExploreFault, FaultKind } from '../types.js';
 
 type Words = readonly [action: string, explanation: string];
@@ -17,6 +19,10 @@ const lag: Words = [
   `a follower LAGS for ${nodeFaultMs / 1_000} s, from`,
   'The watches, live views and weak reads that this follower served showed old data.',
 ];
+
+const shutdown = `As in a deployment, it ran its listeners for SIGTERM, took no new calls, and had ${graceMs / 1_000} s to exit.`;
+const overtaken = 'Other work overtook it while it waited. Nothing failed, and no lock expired.';
+const unequalClocks = 'The times that it read from its clock disagreed with those of the other instances.';
 
 /** `%` stands for the length of the outage. */
 const wordsByKind: Readonly<Record<FaultKind, WordsByVariant>> = {
@@ -57,6 +63,28 @@ const wordsByKind: Readonly<Record<FaultKind, WordsByVariant>> = {
   failover: {
     usual: ['the LEADING NODE FAILS before', 'Requests waited until the cluster had elected a new leader.'],
   },
+  slow: { usual: ['gets a SLOW RESPONSE to', overtaken] },
+  deploy: {
+    usual: ['gets SIGTERM during', shutdown],
+    after: ['gets SIGTERM after', shutdown],
+    otherInstance: ['ANOTHER INSTANCE gets SIGTERM during', shutdown],
+  },
+  partnerError: { usual: ['the PARTNER FAILS before', 'The call failed, and the partner did nothing.'] },
+  partnerNoResponse: {
+    usual: ['LOSES THE RESPONSE to', 'The partner executed the call, but its caller saw a failure.'],
+  },
+  partnerDelay: {
+    usual: [`WAITS ${partnerDelayMs / 1_000} s for the response to`, overtaken],
+    long: [
+      'the PARTNER TAKES % to get',
+      'The partner executed the call late, even if its caller had given up by then.',
+    ],
+  },
+  clockSkew: {
+    usual: [`its CLOCK IS ${clockSkewMs / 1_000} s BEHIND`, unequalClocks],
+    ahead: [`its CLOCK IS ${clockSkewMs / 1_000} s AHEAD`, unequalClocks],
+  },
+  stickyCaller: { usual: ['', 'After an error, the caller kept retrying at the same instance.'] },
 };
 
 function findWords({ kind, variant }: ExploreFault): Words {
@@ -68,6 +96,11 @@ export function describeFault(fault: ExploreFault, { outageMs }: RunPlan): strin
   return findWords(fault)[0].replace('%', `${outageMs / 1_000} s`);
 }
 
-export function explainFault(fault: ExploreFault): string {
-  return findWords(fault)[1];
+export function explainFaults(faults: readonly ExploreFault[], { stickyCaller }: RunPlan): string[] {
+  const explanations = faults.map((fault) =>
+    fault.kind === 'crashAfter' && /^[^:]*: call /.test(fault.at)
+      ? 'The partner executed this call, but the code after it never ran.'
+      : findWords(fault)[1],
+  );
+  return [...new Set(explanations), ...(stickyCaller === true ? [wordsByKind.stickyCaller.usual[1]] : [])];
 }

@@ -5,7 +5,7 @@ import { escapeControls } from '../../../base/escapes.js';
 import { strikesAfterResult } from '../plan.js';
 import { formatCallSite, type CallSite } from '../requests/call-sites.js';
 import type { KeyNames } from '../requests/key-names.js';
-import { hasSucceeded, maskIds } from '../requests/steps.js';
+import { maskIds } from '../requests/steps.js';
 import {
   describeRequest,
   describeResult,
@@ -14,7 +14,7 @@ import {
   shorten,
   shortenIds,
 } from '../requests/words.js';
-import type { RecordedRequest, RunEvent } from '../run/events.js';
+import { hasTakenEffect, type RecordedRequest, type RunEvent } from '../run/events.js';
 import type { RunOutcome } from '../run/run.js';
 import { describeFault } from './fault-words.js';
 
@@ -52,9 +52,9 @@ function toLine(event: RunEvent, { plan }: RunOutcome, names: KeyNames): Line | 
   switch (event.type) {
     case 'fault': {
       const { recorded, fault } = event;
+      if (recorded === undefined) return { event, text: describeFault(fault, plan), weight: weights.fault };
       const request = describeRequest(recorded, names) || 'a write of the kit';
-      const result =
-        strikesAfterResult(fault) && recorded.result ? ` → ${describeResult(recorded, recorded.result)}` : '';
+      const result = strikesAfterResult(fault) ? ` → ${describeResult(recorded)}` : '';
       return {
         event,
         text: `${describeFault(fault, plan)}: ${request}${result}`,
@@ -89,17 +89,18 @@ function toLine(event: RunEvent, { plan }: RunOutcome, names: KeyNames): Line | 
 }
 
 function toResultLine(event: RunEvent, recorded: RecordedRequest, names: KeyNames): Line | undefined {
-  const { role, result, callSite, request, steps } = recorded;
+  const { role, result, callSite, steps } = recorded;
   const text = describeRequest(recorded, names);
+  if (role === 'call') return { event, text: `${text} → ${describeResult(recorded)}`, callSite, weight: weights.note };
   const isKitRead = role === 'read' && callSite?.isThroughKit !== false && steps.some((step) => names.name(step));
   const [first] = steps;
   const isLocksLease = first?.verb === 'take a lease' && names.name(first) !== undefined && !(result instanceof Error);
   const isKitsLease = first?.key === '' && callSite?.isThroughKit !== false;
   if (result === undefined || text === '' || isKitRead || isLocksLease || isKitsLease) return undefined;
-  const isEffective = role === 'write' && hasSucceeded(request, result);
+  const isEffective = hasTakenEffect(recorded);
   const usualWeight = isEffective && first?.key !== '' ? weights.write : weights.read;
   const weight = result instanceof Error ? weights.failure : usualWeight;
-  return { event, text: `${text} → ${describeResult(recorded, result)}`, callSite, weight, isIdempotent: !isEffective };
+  return { event, text: `${text} → ${describeResult(recorded)}`, callSite, weight, isIdempotent: !isEffective };
 }
 
 /** Drops a line that repeats one of the last few of its host. */

@@ -9,14 +9,19 @@ import { mayWrite, type ClientOperation, type TransactionStep } from '../../../k
 export interface Step {
   /** Such as `put`, `increment`, `get` or `lock`. */
   readonly verb: string;
-  /** A key, or the start of a range. It is empty for the steps on leases. */
+  /** A key, or the start of a range. It is empty for the steps on leases, and for calls. */
   readonly key: ByteString;
   readonly value?: Uint8Array;
   readonly leaseId?: number | undefined;
 }
 
-/** A renewal is a write too, but it says only that its instance holds a lease. */
-export type RequestRole = 'write' | 'read' | 'renewal';
+/** A renewal is a write too, but it says only that its instance holds a lease. A call goes to a partner. */
+export type RequestRole = 'write' | 'read' | 'renewal' | 'call';
+
+/** Whether requests of this role are meant to change something. */
+export function isAction(role: RequestRole): boolean {
+  return role === 'write' || role === 'call';
+}
 
 export interface RequestSteps {
   readonly role: RequestRole;

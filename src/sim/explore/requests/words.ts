@@ -3,7 +3,6 @@
 import { inspect } from 'node:util';
 import { KvorumError } from '../../../base/errors.js';
 import { escapeControls, tryDecodeUtf8 } from '../../../base/escapes.js';
-import type { EngineResult } from '../../../client/engine/requests.js';
 import type { KeyRecord } from '../../../kv/commands.js';
 import type { RecordedRequest } from '../run/events.js';
 import { KeyNames } from './key-names.js';
@@ -54,12 +53,15 @@ export function describeSteps(steps: readonly Step[], names: KeyNames): string {
 }
 
 export function describeRequest({ steps, request }: RecordedRequest, names: KeyNames): string {
+  if (request === undefined) return steps.map(({ verb, value }) => `${verb}(${value && tryDecodeUtf8(value)})`).join();
   const text = describeSteps(steps, names);
   const isGuarded = steps[0]?.key !== '' && 'guard' in request && request.guard !== undefined;
   return isGuarded && text !== '' ? `${text} (guarded)` : text;
 }
 
-export function describeResult({ request, role, steps }: RecordedRequest, result: EngineResult | KvorumError): string {
+/** `undefined` if the request has no result yet. */
+export function describeResult({ request, role, steps, result, partnerResult }: RecordedRequest): string | undefined {
+  if (request === undefined || result === undefined) return partnerResult;
   if (result instanceof KvorumError) return role === 'read' ? result.code : `${result.code}, outcome ${result.outcome}`;
   if (role !== 'read') {
     if (!hasSucceeded(request, result)) return steps[0]?.verb === 'lock' ? 'taken by another' : 'condition failed';

@@ -22,6 +22,8 @@ export interface Submission {
   /** Hands the request to the engine. `onResult` must call `complete`, unless the host dies. */
   send(onResult: EngineCallback): void;
   complete: EngineCallback;
+  /** Called if the sender stops waiting for the result. */
+  onCancel?: () => void;
 }
 
 /** These methods send requests after the user's frames have left the stack. */
@@ -48,6 +50,7 @@ export class ExploreEngine extends ClientEngine {
   heldActions: (() => void)[] | undefined;
   /** Whether the latest batch of any watch was a resync, other than an empty first one. */
   hasResynced = false;
+  hasClosed = false;
   private readonly stage: Stage;
   readonly host: Host;
   private readonly onSubmission: (submission: Submission) => void;
@@ -74,7 +77,7 @@ export class ExploreEngine extends ClientEngine {
     let pending: Pick<PendingRequest, 'cancel'> | undefined;
     // A lease may be shared, so other callers may depend on its requests.
     const isOnLease = request.kind === 'write' && request.operation.kind.includes('Lease');
-    const complete = isOnLease ? done : this.bindToCaller(done);
+    const complete = isOnLease ? done : this.bindToCaller(done).callback;
     const send = (onResult: EngineCallback): void =>
       this.whenAwake(() => {
         pending = super.submitCancellable(
@@ -84,12 +87,31 @@ export class ExploreEngine extends ClientEngine {
           caller,
         );
       });
-    if (!this.host.isDead) this.onSubmission({ request, timeoutMs, send, complete });
-    return { cancel: (cause) => this.whenAwake(() => pending?.cancel(cause)) };
+    const submission: Submission = { request, timeoutMs, send, complete };
+    if (!this.host.isDead) this.onSubmission(submission);
+    return {
+      cancel: (cause) =>
+        this.whenAwake(() => {
+          pending?.cancel(cause);
+          submission.onCancel?.();
+        }),
+    };
+  }
+
+  override close(done: () => void): void {
+    super.close(() => {
+      this.hasClosed = true;
+      done();
+    });
   }
 
   override setDeadline(atMs: number, done: (isClosed: boolean) => void): () => void {
-    return super.setDeadline(atMs, this.bindToCaller(done));
+    const { callback, release } = this.bindToCaller(done);
+    const cancel = super.setDeadline(atMs, callback);
+    return () => {
+      release?.();
+      cancel();
+    };
   }
 
   override openStream(request: StreamRequest, reader: StreamReader): StreamHandle {
@@ -130,10 +152,15 @@ export class ExploreEngine extends ClientEngine {
   }
 
   /** A fake partner may use the scenario's client. The instance that called it must still stop when it crashes or freezes. */
-  private bindToCaller<T>(callback: (value: T) => void): (value: T) => void {
+  private bindToCaller<T>(callback: (value: T) => void): { callback: (value: T) => void; release?: () => void } {
     const caller = currentHost();
-    if (caller === undefined || caller === this.host) return callback;
-    return (value) => void caller.setTimer(0, () => callback(value));
+    if (caller === undefined || caller === this.host) return { callback };
+    const release = caller.keepAlive();
+    const deliver = (value: T): void => {
+      release();
+      callback(value);
+    };
+    return { callback: (value) => void caller.setTimer(0, () => deliver(value)), release };
   }
 
   private observeBatches(payload: Uint8Array): void {

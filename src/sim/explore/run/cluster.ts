@@ -8,6 +8,7 @@ import { faultFreePlan } from '../../testing/plan.js';
 import { createClientProcess } from '../../world/client.js';
 import type { Machine } from '../../world/machine/machine.js';
 import { wallStartMs } from '../../world/scheduler.js';
+import { reclaimExitCode } from '../globals/exit-code.js';
 import { Host, type HostEvents } from '../globals/host.js';
 import type { RunPlan } from '../plan.js';
 
@@ -20,9 +21,15 @@ const distantLatencyUs = 400;
 
 export type Route = readonly [from: string, to: string];
 
-/** Resolves after all promise callbacks that are ready have run. */
+/**
+ * Resolves after all promise callbacks that are ready have run. Node runs the second immediate as soon as the callbacks
+ * of the first are done, so no other code sees the exit code that a host has borrowed in between.
+ */
 export function nextRealTick(): Promise<void> {
-  return new Promise((resolve) => realSetImmediate(resolve));
+  return new Promise((resolve) => {
+    realSetImmediate(resolve);
+    realSetImmediate(reclaimExitCode);
+  });
 }
 
 export class Cluster {
@@ -93,6 +100,11 @@ export class Cluster {
       defer: (callback) => process.timers.defer(() => host.run(callback)),
     };
     return { host, env: { ...env, timers } };
+  }
+
+  /** Creates a host that has no client. */
+  createPlainHost(name: string, events: HostEvents): Host {
+    return this.createHost(name, events, () => assertDefined<ClientNetworkHandler>(undefined, 'a client')).host;
   }
 
   /** Puts a host next to one follower, which then serves its watches and nearest reads, so that lag has a known victim. */

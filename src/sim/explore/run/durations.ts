@@ -13,6 +13,7 @@ export class Durations {
   excessiveTtlMs: number | undefined;
   /** The shortest timer that no outage outlasts. */
   excessiveTimerMs: number | undefined;
+  shortestTtlMs = Infinity;
   private longestLimitMs = defaultCallTimeoutMs;
   private longestTimerMs = 0;
   private longestKeyTtlMs = 0;
@@ -29,6 +30,7 @@ export class Durations {
   }
 
   addTtl(ttlMs: number, isOfKey: boolean): void {
+    this.shortestTtlMs = Math.min(this.shortestTtlMs, ttlMs);
     if (isOfKey && ttlMs <= outlastedMsMax) this.longestKeyTtlMs = Math.max(this.longestKeyTtlMs, ttlMs);
     if (ttlMs <= outlastedMsMax * ttlRounding) this.longestLimitMs = Math.max(this.longestLimitMs, ttlMs);
     else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, ttlMs);

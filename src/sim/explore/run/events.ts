@@ -3,11 +3,12 @@
 import type { KvorumError } from '../../../base/errors.js';
 import type { EngineRequest, EngineResult } from '../../../client/engine/requests.js';
 import type { CallSite } from '../requests/call-sites.js';
-import type { RequestSteps, Step } from '../requests/steps.js';
+import { hasSucceeded, type RequestSteps, type Step } from '../requests/steps.js';
 import type { ExploreFault } from '../types.js';
 
 export interface RecordedRequest extends RequestSteps {
-  readonly request: EngineRequest;
+  /** `undefined` for a call to a partner. */
+  readonly request: EngineRequest | undefined;
   readonly hostName: string;
   /** `undefined` for the scenario's own client. */
   readonly service: string | undefined;
@@ -21,14 +22,25 @@ export interface RecordedRequest extends RequestSteps {
   readonly isWatchedByOthers: boolean;
   /** Whether the sender's latest batch of a watch was a resync that replaced something. */
   readonly followsResync: boolean;
+  /** Whether the sender was listening for SIGTERM. */
+  readonly handlesSigterm: boolean;
   /** The fault that has hit it. */
   fault?: ExploreFault;
   result?: EngineResult | KvorumError;
+  /** What the partner has returned or thrown, in words. */
+  partnerResult?: string;
+}
+
+/** Whether a write was applied as it was sent, or a partner has executed a call. */
+export function hasTakenEffect({ role, request, result, partnerResult }: RecordedRequest): boolean {
+  if (request === undefined) return partnerResult !== undefined;
+  return role === 'write' && result !== undefined && hasSucceeded(request, result);
 }
 
 export type RunEventBody =
   | { readonly type: 'result'; readonly recorded: RecordedRequest }
-  | { readonly type: 'fault'; readonly recorded: RecordedRequest; readonly fault: ExploreFault }
+  /** A fault that hits the start of an instance has no request. */
+  | { readonly type: 'fault'; readonly recorded: RecordedRequest | undefined; readonly fault: ExploreFault }
   | { readonly type: 'watch'; readonly steps: readonly Step[]; readonly isResync: boolean }
   /** `note` is the user's text, `turn` a change in an instance's or a fault's state, and `detail` anything else. */
   | { readonly type: 'note' | 'turn' | 'detail'; readonly text: string; readonly callSite?: CallSite | undefined };

@@ -27,22 +27,27 @@ export const nodeFaultMs = 3_000;
 /** How long an instance stays down for a compaction. */
 const compactionDownMs = 8_000;
 const compactionIntervalMs = 1_000;
+const slowMsMax = 1_000;
 
 export class FaultInjector {
   private readonly stage: Stage;
   private readonly director: Host;
   private readonly operator: () => KvorumClient;
+  private readonly listInstances: () => readonly Instance[];
 
   /** `operator` returns a client whose requests are not recorded. */
-  constructor(stage: Stage, director: Host, operator: () => KvorumClient) {
+  constructor(stage: Stage, director: Host, operator: () => KvorumClient, listInstances: () => readonly Instance[]) {
     this.stage = stage;
     this.director = director;
     this.operator = operator;
+    this.listInstances = listInstances;
   }
 
   /** Whether the fault can hit this request. A replay may name one that it cannot. */
   canInject({ kind, variant }: ExploreFault, { sender, watchers }: FaultTarget): boolean {
     if (kind === 'lag') return true;
+    if (variant === 'otherInstance') return this.findSibling(sender) !== undefined;
+    if (kind.startsWith('partner') || kind === 'clockSkew' || kind === 'stickyCaller') return false;
     if (kind === 'failover') return this.stage.cluster.world.machines.every(({ isUp }) => isUp) && this.hasLeader;
     return variant === 'watchers' ? watchers.length > 0 : sender !== undefined;
   }
@@ -60,9 +65,32 @@ export class FaultInjector {
         announce();
         this.begin(fault, target);
       }
-      if (target.sender === undefined) submission.complete(result);
-      else target.sender.engine.whenAwake(() => submission.complete(result));
+      const complete = (): void => submission.complete(result);
+      if (target.sender === undefined) complete();
+      else if (fault.kind === 'slow') this.holdResponse(target.sender, submission, complete);
+      else target.sender.engine.whenAwake(complete);
     });
+  }
+
+  /** Neither a lease nor the request's timeout expires meanwhile. */
+  private holdResponse({ host, engine }: Instance, submission: Submission, complete: () => void): void {
+    const { log, durations } = this.stage;
+    const deliver = (): void => {
+      delete submission.onCancel;
+      log.add(host.name, { type: 'turn', text: 'gets the slow response, and goes on' });
+      engine.whenAwake(complete);
+    };
+    let timer = host.setTimer(Math.min(slowMsMax, durations.shortestTtlMs / 4, submission.timeoutMs / 2), deliver);
+    submission.onCancel = () => {
+      host.clearTimer(timer);
+      timer = host.setTimer(0, deliver);
+    };
+  }
+
+  private findSibling(sender: Instance | undefined): Instance | undefined {
+    return this.listInstances().find(
+      (other) => other !== sender && other.service === sender?.service && other.isAvailable,
+    );
   }
 
   private get hasLeader(): boolean {
@@ -92,6 +120,18 @@ export class FaultInjector {
         return this.lag(variant === 'otherFollower' ? 1 : 0);
       case 'failover':
         return this.failOver();
+      case 'slow':
+        return this.stage.disturbFor(outageMs);
+      case 'deploy':
+        return (variant === 'otherInstance' ? this.findSibling(sender()) : sender())?.lifecycle.receiveSignal(
+          'SIGTERM',
+        );
+      case 'partnerError':
+      case 'partnerNoResponse':
+      case 'partnerDelay':
+      case 'clockSkew':
+      case 'stickyCaller':
+        return undefined;
       default:
         return assertNever(kind);
     }

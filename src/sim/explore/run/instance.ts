@@ -2,9 +2,10 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/client.js';
-import { hostContext, type Host } from '../globals/host.js';
-import { describeError, isAssertionError } from '../report/errors.js';
+import { hostContext, type Host, type HostEvents } from '../globals/host.js';
+import { isAssertionError } from '../report/errors.js';
 import { createClient, ExploreEngine, type Submission } from './client.js';
+import { Lifecycle } from './lifecycle.js';
 import type { Stage } from './stage.js';
 
 export interface InstanceOptions {
@@ -20,13 +21,23 @@ export interface InstanceOptions {
 const restartDelayMs = 500;
 /** How long a caller waits for an instance that is frozen or cut off. */
 const callerTimeoutMs = 2_000;
+/** A job that exits whenever it is done would otherwise keep the run from settling. */
+const disturbingExitsMax = 5;
+
+/** How an attempt has ended. It is `unanswered` if the instance has died, is shutting down or was silent. */
+export type AttemptOutcome<Result> =
+  | { readonly type: 'served'; readonly value: Result }
+  | { readonly type: 'thrown' | 'unanswered'; readonly error: unknown };
 
 export class Instance {
   readonly service: string;
   readonly host: Host;
   readonly engine: ExploreEngine;
+  readonly lifecycle: Lifecycle;
   /** What the user's `start` has returned. */
   started: { readonly value: unknown } | undefined;
+  /** What `process.exit(0)` has thrown. */
+  cleanExitError: Error | undefined;
   private readonly stage: Stage;
   private readonly options: InstanceOptions;
   /** One function for each pending attempt of a caller, which fails it. */
@@ -37,21 +48,33 @@ export class Instance {
     this.stage = stage;
     this.options = options;
     this.service = options.service;
-    const events = {
-      onUncaught: (error: unknown) => this.exit('exits on an unhandled error', error),
-      onHang: (reason: string) => stage.hang(reason),
-      captureWarning: (text: string) => stage.captureWarning(options.name, text),
-      // The backoffs during an outage would make each outage longer than the last.
-      onTimerSet: (delayMs: number) => (stage.hasFault ? undefined : stage.durations.addTimer(delayMs)),
+    const events: HostEvents = {
+      onUncaught: (error, origin, promise) => this.lifecycle.onUncaught(error, origin, promise),
+      onExit: (code, error) => {
+        if (code === 0) this.cleanExitError = error;
+        this.lifecycle.exit(code, error);
+      },
+      onSignal: (signal) => this.lifecycle.receiveSignal(signal),
+      emitSignal: (signal) => this.lifecycle.emitSignal(signal),
+      onHang: (reason) => stage.hang(reason),
+      captureWarning: (text) => stage.captureWarning(options.name, text),
+      onTimerSet: (delayMs) => stage.observeTimer(delayMs),
     };
     const { host, env } = stage.cluster.createHost(options.name, events, () => this.engine.networkHandler);
     this.host = host;
     this.engine = new ExploreEngine(stage, host, env, (submission) => options.onSubmission(this, submission));
+    this.lifecycle = new Lifecycle(stage, host, {
+      service: options.service,
+      director: options.director,
+      hasStarted: () => this.started !== undefined,
+      isIdle: () => this.engine.hasClosed && this.attempts.size === 0,
+      end: (how, isVoluntary) => this.end(how, restartDelayMs, isVoluntary),
+    });
     stage.hosts.push(host);
   }
 
   get isAvailable(): boolean {
-    return this.started !== undefined && this.host.process.state === 'running';
+    return this.started !== undefined && this.host.process.state === 'running' && !this.lifecycle.isStopping;
   }
 
   start(start: (kv: KvorumClient) => unknown): void {
@@ -59,23 +82,23 @@ export class Instance {
       this.engine.start();
       this.started = { value: await start(createClient(this.stage, this.engine, this.options.timeoutMs)) };
     };
-    this.host.setTimer(0, () => void begin().catch((error: unknown) => this.exit('fails to start', error)));
+    this.host.setTimer(0, () => void begin().catch((error: unknown) => this.lifecycle.fail('fails to start', error)));
   }
 
   /** Runs a caller's request. It fails if the instance crashes, or stays silent because of a fault. */
-  handle<Result>(request: (service: never) => Result | PromiseLike<Result>): Promise<Result> {
-    return new Promise((resolve, reject) => {
+  handle<Result>(request: (service: never) => Result | PromiseLike<Result>): Promise<AttemptOutcome<Result>> {
+    return new Promise((resolve) => {
       const attempt = (error: KvorumError): void => {
         this.attempts.delete(attempt);
-        reject(error);
+        resolve({ type: 'unanswered', error });
       };
       const respond = async (): Promise<void> => {
         try {
-          resolve(await request(this.started?.value as never));
+          resolve({ type: 'served', value: await request(this.started?.value as never) });
         } catch (error) {
           // The caller may have given up on this attempt, but its assertions still count.
           if (isAssertionError(error)) this.stage.fail(error);
-          reject(error);
+          resolve({ type: this.isAvailable ? 'thrown' : 'unanswered', error });
         }
         this.attempts.delete(attempt);
       };
@@ -88,20 +111,31 @@ export class Instance {
   /** Makes the callers give up on the instance instead of waiting for the end of the outage. */
   beginOutage(durationMs: number): void {
     this.unresponsiveUntilMs = this.stage.cluster.nowMs + durationMs;
+    this.abandonAttempts();
+  }
+
+  /** Makes the callers that wait now give up. */
+  abandonAttempts(): void {
     for (const attempt of this.attempts) this.timeOutLater(attempt);
   }
 
   /** Its code still runs to the end of this tick, as if it had died then, before its requests were flushed. */
   crash(downMs = restartDelayMs): void {
+    this.end('crashed', downMs, false);
+  }
+
+  private end(how: string, downMs: number, isVoluntary: boolean): void {
     const { host, stage } = this;
     const { director } = this.options;
     if (host.isDead) return;
     host.process.kill();
     stage.cluster.world.network.detach(host.process, host.name, 'kill');
-    stage.disturbFor(Math.max(downMs, stage.plan.outageMs));
+    if (!isVoluntary || ++stage.voluntaryExitCount <= disturbingExitsMax) {
+      stage.disturbFor(Math.max(downMs, stage.plan.outageMs));
+    }
     director.setTimer(downMs, () => this.options.restart());
     director.setTimer(1, () => {
-      const error = new KvorumError('UNAVAILABLE', `${host.name} crashed before it responded`, { outcome: 'unknown' });
+      const error = new KvorumError('UNAVAILABLE', `${host.name} ${how} before it responded`, { outcome: 'unknown' });
       for (const attempt of this.attempts) attempt(error);
     });
   }
@@ -130,18 +164,5 @@ export class Instance {
       const message = `${this.host.name} did not respond within ${callerTimeoutMs} ms`;
       attempt(new KvorumError('TIMEOUT', message, { outcome: 'unknown' }));
     });
-  }
-
-  /** A process that exits during a fault is restarted, as in production. Without a fault, the scenario is broken. */
-  private exit(how: string, error: unknown): void {
-    const { stage, host } = this;
-    if (host.isDead) return;
-    stage.log.add(host.name, { type: 'turn', text: `${how}: ${describeError(error)}` });
-    if (isAssertionError(error) || !stage.hasFault) {
-      stage.fail(error);
-      return;
-    }
-    if (this.started !== undefined) stage.uncaughtError ??= `${this.service}: ${describeError(error)}`;
-    this.crash();
   }
 }

@@ -1,15 +1,15 @@
 // Sees every request of a run: it records the request, and injects the fault that the plan aims at it.
 
+import { toBytes } from '../../../base/bytes.js';
 import type { EngineCallback, EngineRequest } from '../../../client/engine/requests.js';
-import { findCallSite } from '../globals/host.js';
+import { findCallSite, scenarioName } from '../globals/host.js';
 import { hasSucceeded, toAddress, toSteps, type RequestSteps } from '../requests/steps.js';
+import type { ExploreFault } from '../types.js';
 import type { Submission } from './client.js';
 import type { RecordedRequest } from './events.js';
 import type { FaultInjector } from './faults.js';
 import type { Instance } from './instance.js';
 import type { Stage } from './stage.js';
-
-export const scenarioName = 'scenario';
 
 /** A key that is written more often than this is a heartbeat, and no sign of unfinished work. */
 const writesPerKeyMax = 4;
@@ -42,21 +42,16 @@ export class Interceptor {
     const recordResult: EngineCallback = (result) => {
       recorded.result = result;
       stage.log.add(recorded.hostName, { type: 'result', recorded });
-      if (recorded.role === 'write' && hasSucceeded(request, result)) this.observeActivity(steps);
+      if (recorded.role === 'write' && hasSucceeded(request, result)) this.observeActivity(steps.steps[0]?.key ?? '');
     };
-    const fault = stage.plan.faults.find(({ at, nth }) => at === recorded.address && nth === recorded.nth);
+    const fault = stage.findFault(recorded.address, recorded.nth);
     if (fault !== undefined) {
-      const announce = (): void => {
-        recorded.fault = fault;
-        stage.firedFaults.push(fault);
-        stage.log.add(recorded.hostName, { type: 'fault', recorded, fault });
-      };
       const target = {
         submission,
         sender,
         watchers: watchers.filter((other) => other !== sender),
         recordResult,
-        announce,
+        announce: () => stage.announce(fault, recorded),
       };
       if (this.injector.canInject(fault, target)) {
         this.injector.inject(fault, target);
@@ -69,8 +64,20 @@ export class Interceptor {
     });
   }
 
+  /** Records a call to a partner, and returns the fault that the plan aims at it. */
+  recordCall(
+    sender: Instance,
+    label: string,
+    argumentsText: string,
+  ): { readonly recorded: RecordedRequest; readonly fault: ExploreFault | undefined } {
+    const steps = [{ verb: `call ${label}`, key: '', value: toBytes(argumentsText) }];
+    const recorded = this.record(undefined, { role: 'call', steps }, sender, []);
+    this.observeActivity(`${label} ${argumentsText}`);
+    return { recorded, fault: this.stage.findFault(recorded.address, recorded.nth) };
+  }
+
   private record(
-    request: EngineRequest,
+    request: EngineRequest | undefined,
     { role, steps }: RequestSteps,
     sender: Instance | undefined,
     watchers: readonly Instance[],
@@ -89,6 +96,7 @@ export class Interceptor {
       nth,
       callSite: role === 'renewal' ? undefined : findCallSite(stage.mode.isForStory),
       followsResync: sender?.engine.hasResynced === true,
+      handlesSigterm: sender?.lifecycle.handlesSigterm === true,
       firedFaultCount: stage.firedFaults.length,
       isWatchedBySender: watchers.some((watcher) => watcher === sender),
       isWatchedByOthers: watchers.some((watcher) => watcher !== sender),
@@ -112,8 +120,7 @@ export class Interceptor {
     durations.addTtl(ttlMs, holdsTtlKeys === true);
   }
 
-  private observeActivity({ steps: [first] }: RequestSteps): void {
-    const key = first?.key ?? '';
+  private observeActivity(key: string): void {
     const count = (this.writeCountByKey.get(key) ?? 0) + 1;
     this.writeCountByKey.set(key, count);
     if (count <= writesPerKeyMax) this.stage.activeAtMs = this.stage.cluster.nowMs;

@@ -4,19 +4,30 @@ import { KvorumError } from '../../../base/errors.js';
 import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
-import { currentHost, type Host, type HostEvents } from '../globals/host.js';
-import { checkService } from '../options.js';
+import { reclaimExitCode } from '../globals/exit-code.js';
+import { currentHost, scenarioName, type Host, type HostEvents } from '../globals/host.js';
+import { checkPartner, checkService } from '../options.js';
 import { outageMsMax, type RunPlan } from '../plan.js';
-import type { ExploreFault, ExploreWorld, Scenario, ServiceOptions } from '../types.js';
+import type {
+  ExploreFault,
+  ExploreWorld,
+  Partner as PartnerOf,
+  PartnerOptions,
+  Scenario,
+  ServiceOptions,
+} from '../types.js';
 import { createClient, ExploreEngine, type Submission } from './client.js';
 import { nextRealTick } from './cluster.js';
 import type { Durations } from './durations.js';
 import type { RunLog } from './events.js';
 import { FaultInjector } from './faults.js';
-import { Interceptor, scenarioName } from './interceptor.js';
+import type { Instance } from './instance.js';
+import { Interceptor } from './interceptor.js';
+import { Partner } from './partner.js';
+import { wrapFake } from './partner-wrapper.js';
 import { Service } from './service.js';
 import { settle } from './settle.js';
-import { Stage, type RunEnd, type RunMode } from './stage.js';
+import { Stage, type RunEnd, type RunMode, type Suspicion } from './stage.js';
 
 export interface RunOutcome {
   readonly plan: RunPlan;
@@ -28,6 +39,14 @@ export interface RunOutcome {
   /** The requests after these belong to the final check. `undefined` if the scenario never settled. */
   readonly settledRequestCount: number | undefined;
   readonly uncaughtError: string | undefined;
+  readonly suspicion: Suspicion | undefined;
+  readonly refusal: string | undefined;
+  readonly services: readonly ServiceSummary[];
+}
+
+export interface ServiceSummary {
+  readonly name: string;
+  readonly instanceCount: number;
 }
 
 /** A scenario hangs after this much virtual time, not counting its own long sleeps and its first settles. */
@@ -35,6 +54,8 @@ const hangAfterMs = 600_000;
 const longSleepMsMin = 60_000;
 const extensionMsMax = 7_200_000;
 const extendingSettlesMax = 20;
+/** A sticky caller waits for the end of an outage, for the instance to recover, and then for the others. */
+const stickyCallerMs = 3 * outageMsMax;
 /** Ends a loop that hardly lets virtual time pass. */
 const eventsMax = 1_000_000;
 
@@ -49,6 +70,7 @@ class Run {
   private readonly kv: KvorumClient;
   private readonly interceptor: Interceptor;
   private readonly serviceByName = new Map<string, Service>();
+  private readonly partnerNames = new Set<string>();
   private operator: KvorumClient | undefined;
   private extensionMs = 0;
   private settleCount = 0;
@@ -60,9 +82,18 @@ class Run {
     );
     this.director = host;
     this.kv = kv;
-    const injector = new FaultInjector(this.stage, host, () => this.getOperator());
-    const listInstances = () => [...this.serviceByName.values()].flatMap(({ instances }) => instances);
-    this.interceptor = new Interceptor(this.stage, injector, listInstances);
+    const injector = new FaultInjector(
+      this.stage,
+      host,
+      () => this.getOperator(),
+      () => this.listInstances(),
+    );
+    this.interceptor = new Interceptor(this.stage, injector, () => this.listInstances());
+    if (plan.stickyCaller === true) this.extend(stickyCallerMs);
+  }
+
+  private listInstances(): Instance[] {
+    return [...this.serviceByName.values()].flatMap(({ instances }) => instances);
   }
 
   async execute(scenario: Scenario, onTick: () => void): Promise<RunOutcome> {
@@ -73,6 +104,7 @@ class Run {
     };
     this.director.setTimer(0, () => void play().catch((error: unknown) => stage.fail(error)));
     try {
+      await nextRealTick();
       while (stage.end === undefined) {
         this.advance();
         await nextRealTick();
@@ -80,14 +112,34 @@ class Run {
       }
     } finally {
       for (const host of stage.hosts) host.process.kill();
+      reclaimExitCode();
     }
-    const { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError } = stage;
-    return { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError };
+    const { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError, suspicion, refusal } =
+      stage;
+    const services = [...this.serviceByName].map(([name, { instances }]) => ({
+      name,
+      instanceCount: instances.length,
+    }));
+    return {
+      plan,
+      mode,
+      end,
+      log,
+      durations,
+      firedFaults,
+      settledRequestCount,
+      uncaughtError,
+      suspicion,
+      refusal,
+      services,
+    };
   }
 
   private advance(): void {
     const { stage } = this;
     const { cluster } = stage;
+    for (const { instances } of this.serviceByName.values())
+      for (const { lifecycle } of instances) lifecycle.exitIfDone();
     const limitMs = hangAfterMs + this.extensionMs + stage.firedFaults.length * stage.plan.outageMs;
     if (cluster.world.scheduler.eventCount > eventsMax) this.hang(`within ${eventsMax} events of the simulation`);
     else if (!cluster.runUntilHostEvent(limitMs)) this.hang(`within ${Math.floor(limitMs / 60_000)} virtual minutes`);
@@ -112,6 +164,7 @@ class Run {
         const service = this.addService(name, start, options);
         return (request) => (this.isOver ? Promise.reject(endedError()) : service.call(request));
       },
+      partner: (name, fake, options = {}) => this.addPartner(name, fake, options),
       settle: () => (this.isOver ? Promise.reject(endedError()) : this.settle()),
       note: (text) => {
         const hostName = currentHost()?.name ?? scenarioName;
@@ -141,6 +194,23 @@ class Run {
     return service;
   }
 
+  private addPartner<Fake extends object>(name: string, fake: Fake, options: PartnerOptions): PartnerOf<Fake> {
+    const { stage, interceptor } = this;
+    const { failure } = checkPartner(name, fake, options);
+    if (this.isOver) throw endedError();
+    if (name === scenarioName || this.partnerNames.has(name)) {
+      throw invalidArgumentError(`the name ${name} is taken; wrap each partner once, outside the start functions`);
+    }
+    this.partnerNames.add(name);
+    const host = stage.cluster.createPlainHost(name, {
+      ...this.createOwnEvents(name),
+      onTimerSet: (delayMs) => stage.observeTimer(delayMs),
+    });
+    stage.hosts.push(host);
+    const partner = new Partner(stage, { name, host, failure, interceptor, listInstances: () => this.listInstances() });
+    return wrapFake(fake, (call) => partner.call(call)) as PartnerOf<Fake>;
+  }
+
   private async settle(): Promise<void> {
     const { stage } = this;
     const wait = { text: 'settle()' };
@@ -162,18 +232,33 @@ class Run {
     return this.operator;
   }
 
+  /** The scenario has no process of its own to stop, so its signals go to all instances. */
+  private createOwnEvents(name: string): HostEvents {
+    const { stage } = this;
+    const signalAll = (signal: string): void => {
+      for (const { lifecycle } of this.listInstances()) lifecycle.receiveSignal(signal);
+    };
+    return {
+      onUncaught: (error) => stage.fail(error),
+      onExit: (_code, error) => stage.fail(error),
+      onSignal: signalAll,
+      emitSignal: (signal) => {
+        const listening = this.listInstances().filter(({ host }) => host.listeners.listenerCount(signal) > 0);
+        for (const { lifecycle } of listening) lifecycle.receiveSignal(signal);
+        return this.director.listeners.emit(signal, signal) || listening.length > 0;
+      },
+      onHang: (reason) => stage.hang(reason),
+      captureWarning: (text) => stage.captureWarning(name, text),
+      onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
+    };
+  }
+
   private createOwnClient(
     name: string,
     onSubmission: (submission: Submission) => void,
   ): { host: Host; kv: KvorumClient } {
     const { stage } = this;
-    const events: HostEvents = {
-      onUncaught: (error) => stage.fail(error),
-      onHang: (reason) => stage.hang(reason),
-      captureWarning: (text) => stage.captureWarning(name, text),
-      onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
-    };
-    const { host, env } = stage.cluster.createHost(name, events, () => engine.networkHandler);
+    const { host, env } = stage.cluster.createHost(name, this.createOwnEvents(name), () => engine.networkHandler);
     const engine: ExploreEngine = new ExploreEngine(stage, host, env, onSubmission);
     stage.hosts.push(host);
     engine.start();

@@ -5,12 +5,13 @@ import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { currentHost, type Host } from '../globals/host.js';
 import { requireFunction, type ServiceSettings } from '../options.js';
-import { outlastedMsMax } from '../plan.js';
+import { clockSkewMs, outlastedMsMax, startAddress } from '../plan.js';
 import { describeError, isAssertionError } from '../report/errors.js';
 import { captureCallSite, formatCallSite, type CallSite } from '../requests/call-sites.js';
 import { describeResponse } from '../requests/words.js';
 import { Instance, type InstanceOptions } from './instance.js';
 import type { Stage } from './stage.js';
+import { StickyCaller } from './sticky-caller.js';
 
 export interface ServiceDefinition extends ServiceSettings, Pick<InstanceOptions, 'director' | 'onSubmission'> {
   readonly name: string;
@@ -45,9 +46,11 @@ export class Service {
     const callSite = stage.mode.isForStory ? captureCallSite(true) : undefined;
     const wait = { text: `a call to ${definition.name}${callSite ? ` (${formatCallSite(callSite)})` : ''}` };
     if (caller === definition.director) stage.pendingWaits.add(wait);
+    const release = caller.keepAlive();
     try {
       return await this.callWithRetries(caller, request, callSite);
     } finally {
+      release();
       stage.pendingWaits.delete(wait);
     }
   }
@@ -58,41 +61,54 @@ export class Service {
     callSite: CallSite | undefined,
   ): Promise<Result> {
     const { stage } = this;
-    const startMs = stage.cluster.nowMs;
+    const sticky = new StickyCaller(stage, this.instances);
+    let startMs = stage.cluster.nowMs;
     let failedInstance: Instance | undefined;
     let reason = '';
+    let exitCount = 0;
     for (let failures = 0; ; failures++) {
       await caller.sleep(exponentialBackoffMs(failures, arrivalMs, backoffMsMax));
-      const instance = await this.chooseInstance(caller, failedInstance);
+      const instance = await this.chooseInstance(caller, failedInstance, sticky.position);
       const text = failures === 0 ? `calls ${instance.host.name}` : `retries at ${instance.host.name} after: ${reason}`;
       stage.log.add(caller.name, { type: failures === 0 ? 'detail' : 'turn', text, callSite });
-      const [outcome] = await Promise.allSettled([instance.handle(request)]);
+      const outcome = await instance.handle(request);
       await caller.sleep(0);
-      if (outcome.status === 'fulfilled') {
+      if (outcome.type === 'served') {
         if (stage.mode.isForStory)
           stage.log.add(instance.host.name, { type: 'detail', text: describeResponse(outcome.value) });
+        sticky.onSuccess(instance);
         return outcome.value;
       }
-      const error: unknown = outcome.reason;
+      const { error } = outcome;
+      // A call that ends more instances than the faults explain is the scenario's way to stop them.
+      const hasStopped = error !== undefined && error === instance.cleanExitError;
+      if (hasStopped && ++exitCount > stage.firedFaults.length + 1) return undefined as Result;
+      // The time at one instance does not count, so the others still get their turn.
+      if (sticky.position !== undefined) startMs = stage.cluster.nowMs;
       const isInTime = stage.cluster.nowMs < Math.max(startMs, stage.calmAtMs) + outlastedMsMax;
-      if (!isInTime || !this.isRetried(error)) throw error;
+      if (!isInTime || !this.isRetried(error, outcome.type === 'unanswered')) throw error;
+      if (outcome.type === 'thrown') sticky.onError(instance, error);
+      else sticky.release();
       failedInstance = instance;
       reason = describeError(error);
     }
   }
 
-  private isRetried(error: unknown): boolean {
+  private isRetried(error: unknown, isUnanswered: boolean): boolean {
     const { retry } = this.definition;
     if (isAssertionError(error)) return false;
     if (retry !== undefined) return retry(error);
-    return this.stage.hasFault || (KvorumError.is(error) && error.retryable);
+    return isUnanswered || this.stage.isDisturbed || (KvorumError.is(error) && error.retryable);
   }
 
   /** A retry prefers another instance, where it cannot queue behind the attempt that it replaces. */
-  private async chooseInstance(caller: Host, avoided: Instance | undefined): Promise<Instance> {
+  private async chooseInstance(caller: Host, avoided: Instance | undefined, position?: number): Promise<Instance> {
     const { instances } = this;
     for (;;) {
-      const inTurn = [...instances.slice(this.nextPosition), ...instances.slice(0, this.nextPosition)];
+      const inTurn =
+        position === undefined
+          ? [...instances.slice(this.nextPosition), ...instances.slice(0, this.nextPosition)]
+          : instances.slice(position, position + 1);
       const available = inTurn.filter(({ isAvailable }) => isAvailable);
       const chosen = available.find((instance) => instance !== avoided) ?? available[0];
       if (chosen !== undefined) {
@@ -112,6 +128,12 @@ export class Service {
     const replaced = this.instances[position];
     if (replaced !== undefined) stage.log.add(name, { type: 'turn', text: `starts in place of ${replaced.host.name}` });
     const instance = new Instance(stage, { name, service, timeoutMs, director, onSubmission, restart });
+    const fault = stage.findFault(startAddress(service), this.startCount);
+    if (fault?.kind === 'clockSkew') {
+      instance.host.process.wallOffsetMs += fault.variant === 'ahead' ? clockSkewMs : -clockSkewMs;
+      stage.firedFaults.push(fault);
+      stage.log.add(name, { type: 'fault', recorded: undefined, fault });
+    }
     stage.cluster.placeNearFollower(name, position);
     this.instances[position] = instance;
     instance.start(start);

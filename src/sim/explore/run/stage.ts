@@ -5,7 +5,7 @@ import type { RunPlan } from '../plan.js';
 import type { ExploreFault } from '../types.js';
 import { Cluster } from './cluster.js';
 import { Durations } from './durations.js';
-import { RunLog } from './events.js';
+import { RunLog, type RecordedRequest } from './events.js';
 
 export interface RunMode {
   /** Whether source lines must be exact. */
@@ -18,6 +18,13 @@ export type RunEnd =
   | { readonly type: 'passed' }
   | { readonly type: 'failed'; readonly error: unknown }
   | { readonly type: 'hung'; readonly reason: string };
+
+export interface Suspicion {
+  /** The error without its ids. */
+  readonly error: string;
+  /** Whether the instance threw it after the faults had ended. */
+  readonly isLate: boolean;
+}
 
 export class Stage {
   readonly plan: RunPlan;
@@ -37,6 +44,11 @@ export class Stage {
   settledRequestCount: number | undefined;
   /** The first error with which an instance exited by itself. */
   uncaughtError: string | undefined;
+  /** An instance has failed a call that another one then served. */
+  suspicion: Suspicion | undefined;
+  /** An error that a restart did not cure. */
+  refusal: string | undefined;
+  voluntaryExitCount = 0;
   end: RunEnd | undefined;
 
   constructor(plan: RunPlan, mode: RunMode) {
@@ -48,6 +60,27 @@ export class Stage {
 
   get hasFault(): boolean {
     return this.firedFaults.length > 0;
+  }
+
+  /** A wrong clock causes no errors and no backoffs, so the run takes its usual course. */
+  get isDisturbed(): boolean {
+    return this.firedFaults.some(({ kind }) => kind !== 'clockSkew');
+  }
+
+  /** The backoffs during an outage would make each outage longer than the last. */
+  observeTimer(delayMs: number): void {
+    if (!this.isDisturbed) this.durations.addTimer(delayMs);
+  }
+
+  findFault(address: string, count: number): ExploreFault | undefined {
+    return this.plan.faults.find(({ at, nth }) => at === address && nth === count);
+  }
+
+  /** Marks the fault as fired, and adds it to the story. */
+  announce(fault: ExploreFault, recorded: RecordedRequest): void {
+    recorded.fault = fault;
+    this.firedFaults.push(fault);
+    this.log.add(recorded.hostName, { type: 'fault', recorded, fault });
   }
 
   disturbFor(durationMs: number): void {

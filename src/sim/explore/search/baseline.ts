@@ -3,9 +3,10 @@
 import { asBuffer } from '../../../base/bytes.js';
 import type { RunPlan } from '../plan.js';
 import { describeEnd, faultFreeError, nondeterminismError } from '../report/failures.js';
-import { formatKey, hasSucceeded, maskRandomIds } from '../requests/steps.js';
+import { formatKey, maskRandomIds } from '../requests/steps.js';
 import { learnKeyNames, shorten } from '../requests/words.js';
 import { Durations } from '../run/durations.js';
+import { hasTakenEffect } from '../run/events.js';
 import type { RunOutcome } from '../run/run.js';
 import type { Runner } from './runner.js';
 
@@ -41,7 +42,7 @@ export async function runBaseline(runner: Runner, seed: number): Promise<RunOutc
 function listEffects({ log }: RunOutcome): string[] {
   const names = learnKeyNames(log.requests);
   const writes = log.requests
-    .filter(({ role, request, result }) => role === 'write' && result !== undefined && hasSucceeded(request, result))
+    .filter(hasTakenEffect)
     .flatMap(({ steps }) => steps.filter(({ key }) => key !== ''))
     .map((step) => {
       const value = step.value && asBuffer(step.value.subarray(0, valueBytesMax)).toString();

@@ -1,7 +1,8 @@
 // Keeps track of what a search has tried, and says what it has not.
 
-import { faultKinds, outageMsMax } from '../plan.js';
+import { faultKinds, optionalKinds, outageMsMax } from '../plan.js';
 import { countOf } from '../report/failures.js';
+import { isAction } from '../requests/steps.js';
 import type { RunOutcome } from '../run/run.js';
 import type { ExploreResult, FaultKind } from '../types.js';
 import type { Agenda, Trial } from './agenda.js';
@@ -22,15 +23,21 @@ export class Coverage {
   private readonly hasSettled: boolean;
   /** The services' writes after the last `settle`, at which no fault is aimed. */
   private readonly lateWriteCount: number;
+  private readonly hasPartnerCalls: boolean;
+  private readonly servicesWithoutShutdown: readonly string[];
 
-  constructor({ durations, log, settledRequestCount }: RunOutcome) {
+  constructor({ durations, log, settledRequestCount, services }: RunOutcome) {
+    this.hasPartnerCalls = log.requests.some(({ role }) => role === 'call');
+    this.servicesWithoutShutdown = services
+      .map(({ name }) => name)
+      .filter((name) => !log.requests.some(({ service, handlesSigterm }) => service === name && handlesSigterm));
     this.outageMs = durations.outageMs;
     this.excessiveTtlMs = durations.excessiveTtlMs;
     this.isLogTruncated = log.isTruncated;
     this.hasSettled = settledRequestCount !== undefined;
     this.lateWriteCount = log.requests
       .slice(settledRequestCount ?? Infinity)
-      .filter(({ role, service }) => role === 'write' && service !== undefined).length;
+      .filter(({ role, service }) => isAction(role) && service !== undefined).length;
   }
 
   add({ kind, faultKind }: Trial, { plan, firedFaults, durations, uncaughtError }: RunOutcome): void {
@@ -70,9 +77,10 @@ export class Coverage {
     const unfired = [...this.hasFiredByKind].flatMap(([{ label }, hasFired]) =>
       [...hasFired].filter(([, isFired]) => !isFired).map(([faultKind]) => `${faultKind} at "${label}"`),
     );
-    const { excessiveTtlMs } = this;
+    const { excessiveTtlMs, servicesWithoutShutdown } = this;
+    const namedKinds = excludedKinds.filter((kind) => !optionalKinds.includes(kind));
     const sentences = [
-      excludedKinds.length > 0 && `${excludedKinds.join(', ')}, which the option exclude names.`,
+      namedKinds.length > 0 && `${namedKinds.join(', ')}, which the option exclude names.`,
       unrun.length > 0 && `${countOf(unrun.length, 'planned run')} beyond the option runs: ${listExamples(unrun)}.`,
       unfired.length > 0 &&
         `${countOf(unfired.length, 'fault')} whose request did not recur: ${listExamples(unfired)}.`,
@@ -89,6 +97,11 @@ export class Coverage {
         `outages over ${outageMsMax / 1_000} s, although a TTL of ${Math.round(excessiveTtlMs / 1_000)} s is in use.`,
       agenda.catalog.isFull && `the kinds of request after the first ${kindsMax}.`,
       this.isLogTruncated && 'the requests at the end of the scenario, which makes too many; shorten it.',
+      servicesWithoutShutdown.length > 0 &&
+        !excludedKinds.includes('deploy') &&
+        `a graceful shutdown of ${listExamples(servicesWithoutShutdown)}, because no listener for SIGTERM was found at a request.`,
+      !this.hasPartnerCalls && 'failures of other systems. Wrap their fakes with world.partner.',
+      excludedKinds.includes('clockSkew') && "unequal clocks. The option include: ['clockSkew'] tries them.",
     ];
     return sentences.filter((sentence) => sentence !== false);
   }

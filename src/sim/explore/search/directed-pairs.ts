@@ -1,6 +1,7 @@
 // Chooses the second faults that are too promising to leave to the sample. Each rule applies once to a kind of request.
 
 import type { FaultForm } from '../plan.js';
+import { isAction } from '../requests/steps.js';
 import type { RunOutcome } from '../run/run.js';
 import type { RequestKind, Target } from './targets.js';
 
@@ -27,8 +28,14 @@ export class DirectedPairs {
     const pairs = this.findNewApproaches(targets)
       .filter(({ recorded }) => recorded.firedFaultCount === 1)
       .map((target): SecondFault => ({ target, form: { kind: 'crashAfter' } }));
-    if (!hit.hasOwnKey || hit.recorded.role !== 'write') return pairs;
     const later = targets.filter(({ recorded }) => recorded.firedFaultCount === 1);
+
+    // The retry of a failed call to a partner fails too.
+    const retry = later.find((target) => target.kind === kind);
+    if (retry !== undefined && fault.kind === 'partnerError' && this.isNew(`${kind.id} fails again`)) {
+      pairs.push({ target: retry, form: { kind: 'partnerError' } });
+    }
+    if (!hit.hasOwnKey || hit.recorded.role !== 'write') return pairs;
     const isByHitInstance = ({ recorded }: Target): boolean => recorded.hostName === hit.recorded.hostName;
 
     // The instance that takes over the work has the same fault, so no instance is left that has never had one.
@@ -60,7 +67,7 @@ export class DirectedPairs {
       const { role, hostName, service, followsResync } = target.recorded;
       if (!target.hasOwnKey || service === undefined) continue;
       const approach = `${target.kind.id} after ${followsResync ? 'a resync' : previousByHost.get(hostName)?.id}`;
-      if (role === 'write' && this.isNew(approach)) found.push(target);
+      if (isAction(role) && this.isNew(approach)) found.push(target);
       previousByHost.set(hostName, target.kind);
     }
     return found;
@@ -79,6 +86,7 @@ function findSuccessions({ recorded: { hostName } }: Target, targets: readonly T
   const kinds = new Set(earlier.map(({ kind }) => kind));
   for (const { kind, recorded } of earlier) if (recorded.hostName !== hostName) kinds.delete(kind);
   return targets.filter(
-    ({ kind, hasOwnKey, recorded }) => hasOwnKey && recorded.hostName !== hostName && kinds.has(kind),
+    ({ kind, hasOwnKey, recorded }) =>
+      hasOwnKey && recorded.role !== 'call' && recorded.hostName !== hostName && kinds.has(kind),
   );
 }

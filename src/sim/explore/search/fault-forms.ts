@@ -10,8 +10,10 @@ export interface FormContext {
   readonly hasWeakReads: boolean;
 }
 
-export function listForms(target: Target, context: FormContext): FaultForm[] {
+/** The faults that stop a process or a network. */
+export function listOutageForms(target: Target, context: FormContext): FaultForm[] {
   const { role, service } = target.recorded;
+  if (role === 'call') return [];
   if (role === 'read') {
     return [
       { kind: 'freeze', variant: 'after' },
@@ -20,6 +22,24 @@ export function listForms(target: Target, context: FormContext): FaultForm[] {
   }
   if (role === 'renewal') return [{ kind: 'crashBefore' }, { kind: 'freeze' }, { kind: 'cutOff' }];
   return [...(service === undefined ? [] : listSenderForms(target, context)), ...listBystanderForms(target, context)];
+}
+
+/** The faults of an ordinary day. SIGTERM ends an instance without a listener just as a crash does, so it is left out. */
+export function listOrdinaryForms({ recorded, hasOwnKey }: Target, { isFirst }: FormContext): FaultForm[] {
+  const { role, service, handlesSigterm } = recorded;
+  const forms: FaultForm[] = [];
+  if (service === undefined) return forms;
+  if (role === 'call') {
+    forms.push({ kind: 'partnerError' }, { kind: 'partnerNoResponse' }, { kind: 'crashAfter' });
+    forms.push({ kind: 'partnerDelay' }, { kind: 'partnerDelay', variant: 'long' });
+  } else if (role !== 'renewal' && (hasOwnKey || isFirst || recorded.callSite !== undefined)) {
+    forms.push({ kind: 'slow' });
+  }
+  if (!handlesSigterm) return forms;
+  if (isFirst || (hasOwnKey && role !== 'read')) forms.push({ kind: 'deploy' });
+  if (isFirst && role === 'write') forms.push({ kind: 'deploy', variant: 'after' });
+  if (isFirst && role === 'write' && hasOwnKey) forms.push({ kind: 'deploy', variant: 'otherInstance' });
+  return forms;
 }
 
 function listSenderForms({ recorded, hasOwnKey }: Target, { isFirst }: FormContext): FaultForm[] {

@@ -37,6 +37,8 @@ export function firedPlanOf({ plan, firedFaults }: RunOutcome): RunPlan {
 
 function* listSmallerPlans(plan: RunPlan, { usualOutageMs, excludedKinds }: ShrinkLimits): Generator<RunPlan> {
   const { faults } = plan;
+  const { stickyCaller, ...withoutStickyCaller } = plan;
+  if (stickyCaller === true) yield withoutStickyCaller;
   for (const dropped of faults) {
     const rest = faults.filter((fault) => fault !== dropped);
     yield { ...plan, faults: rest };

@@ -1,11 +1,11 @@
 // Sorts the requests of a run into kinds, and chooses the occurrences of each kind at which faults are aimed.
 
 import { asBuffer } from '../../../base/bytes.js';
+import { scenarioName } from '../globals/host.js';
 import type { KeyNames } from '../requests/key-names.js';
-import { formatKey, hasSucceeded, maskIds, type Step } from '../requests/steps.js';
+import { formatKey, hasSucceeded, isAction, maskIds, type Step } from '../requests/steps.js';
 import { learnKeyNames } from '../requests/words.js';
 import type { RecordedRequest } from '../run/events.js';
-import { scenarioName } from '../run/interceptor.js';
 import type { RunOutcome } from '../run/run.js';
 
 /** The requests that one line of the user's code sends for keys of one shape. */
@@ -19,7 +19,7 @@ export interface RequestKind {
 export interface Target {
   readonly kind: RequestKind;
   readonly recorded: RecordedRequest;
-  /** Whether it has a key of the user's own, and not only keys of locks or of the kit. */
+  /** Whether it has a key of the user's own, and not only keys of locks or of the kit. A call to a partner counts as one. */
   readonly hasOwnKey: boolean;
 }
 
@@ -41,7 +41,7 @@ export class KindCatalog {
     const names = learnKeyNames(log.requests);
     return log.requests.slice(0, settledRequestCount).flatMap((recorded) => {
       const { role, steps, service, callSite } = recorded;
-      const hasOwnKey = steps.some((step) => isOwnKey(step, names));
+      const hasOwnKey = role === 'call' || steps.some((step) => isOwnKey(step, names));
       if (role === 'read' && (service === undefined || !hasOwnKey || callSite?.isThroughKit !== false)) return [];
       if (service === undefined && !recorded.isWatchedByOthers) return [];
       const kind = this.findKind(recorded, names, firedFaults.length > 0);
@@ -50,13 +50,15 @@ export class KindCatalog {
   }
 
   private findKind(recorded: RecordedRequest, names: KeyNames, isRecovery: boolean): RequestKind | undefined {
-    const { service = scenarioName, steps, callSite } = recorded;
+    const { service = scenarioName, role, steps, callSite } = recorded;
     const describe = (shapeOf: (key: string) => string): string => {
       const texts = steps.map((step) => names.name(step)?.kind ?? `${step.verb} ${shapeOf(step.key)}`.trim());
       return [...new Set(texts.filter((text) => text !== ''))].slice(0, 4).join(', ') || 'bookkeeping of the kit';
     };
     // The kit's background work has a line of the user's on its stack only by chance.
-    const hasLine = callSite !== undefined && (!callSite.isThroughKit || steps.some((step) => isOwnKey(step, names)));
+    const hasLine =
+      callSite !== undefined &&
+      (!callSite.isThroughKit || role === 'call' || steps.some((step) => isOwnKey(step, names)));
     const line = `${service} ${hasLine ? callSite.lines[0] : ''} ${describe(() => '')}`;
     const shapeCount = this.shapeCountByLine.get(line) ?? 0;
     const exactId = `${line} ${describe(toDirectory)}`;
@@ -117,7 +119,7 @@ export function chooseOccurrences(occurrences: readonly Target[]): Target[] {
 }
 
 function describeCircumstances({ recorded: { hostName, request, result } }: Target): string {
-  return `${hostName} ${result !== undefined && hasSucceeded(request, result)}`;
+  return `${hostName} ${request !== undefined && result !== undefined && hasSucceeded(request, result)}`;
 }
 
 function describeContent({ recorded: { address, steps, callSite }, hasOwnKey }: Target): string {
@@ -127,5 +129,5 @@ function describeContent({ recorded: { address, steps, callSite }, hasOwnKey }: 
 }
 
 function describeCaller({ recorded: { role, callSite }, hasOwnKey }: Target): string {
-  return hasOwnKey && role === 'write' ? (callSite?.lines[1] ?? '') : '';
+  return hasOwnKey && isAction(role) ? (callSite?.lines[1] ?? '') : '';
 }

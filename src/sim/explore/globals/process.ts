@@ -1,0 +1,93 @@
+// The virtual `process` of a host: its listeners, its signals and its exit concern only that host, and never the test runner.
+
+import { KvorumError } from '../../../base/errors.js';
+import type { ExitCode } from './exit-code.js';
+import { runOutsideHosts, scenarioName, type Host } from './host.js';
+import type { Replacement, VirtualFunction } from './types.js';
+
+const listenerMethods = [
+  'on',
+  'once',
+  'addListener',
+  'prependListener',
+  'prependOnceListener',
+  'off',
+  'removeListener',
+  'removeAllListeners',
+  'listeners',
+  'rawListeners',
+  'listenerCount',
+  'eventNames',
+] as const;
+
+export const signalNumbers: Readonly<Record<string, number | undefined>> =
+  process.getBuiltinModule('node:os').constants.signals;
+
+/** Ends the code that has called `process.exit`, and is what the caller of that code gets. */
+export function exitError(message: string): KvorumError {
+  return new KvorumError('UNAVAILABLE', message, { outcome: 'unknown' });
+}
+
+function isSignal(event: unknown): event is string {
+  return typeof event === 'string' && event in signalNumbers;
+}
+
+/** The scenario is part of the test, so its listeners for warnings are those of the real process. */
+function forwardToListeners(name: (typeof listenerMethods)[number]): VirtualFunction {
+  return (host, parameters: unknown[], callReal) => {
+    if (host.name === scenarioName && parameters[0] === 'warning') return callReal();
+    const result: unknown = Reflect.apply(host.listeners[name], host.listeners, parameters);
+    return result === host.listeners ? process : result;
+  };
+}
+
+/** In Node, an unhandled error ends the process. Here it must end the instance, and not the test runner. */
+function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: () => unknown): unknown {
+  if (event === 'uncaughtExceptionMonitor') return true;
+  if (event === 'unhandledRejection' || event === 'uncaughtException') {
+    host.events.onUncaught(rest[0], event, rest[1]);
+    return true;
+  }
+  if (isSignal(event)) return host.events.emitSignal(event);
+  const hasListeners = host.listeners.emit(event, ...rest);
+  return (event === 'warning' && runOutsideHosts(callReal)) || hasListeners;
+}
+
+function exit(host: Host, [given]: [ExitCode]): never {
+  const code = Number(given ?? process.exitCode ?? 0);
+  const error = exitError(`${host.name} called process.exit(${code})`);
+  host.events.onExit(code, error);
+  throw error;
+}
+
+function abort(host: Host): never {
+  const error = exitError(`${host.name} called process.abort()`);
+  host.events.onUncaught(error, 'abort');
+  throw error;
+}
+
+/** The pids 0 and `-process.pid` name the process group, which contains the test runner. */
+function kill(host: Host, [pid, given]: [unknown, unknown], callReal: () => unknown): unknown {
+  if (![process.pid, -process.pid, 0].includes(Number(pid)) || given === 0) return callReal();
+  const signal =
+    typeof given === 'number'
+      ? (Object.keys(signalNumbers).find((name) => signalNumbers[name] === given) ?? 'SIGKILL')
+      : given || 'SIGTERM';
+  // Node rejects an unknown name before it sends anything.
+  if (!isSignal(signal)) return callReal();
+  host.events.onSignal(signal);
+  return true;
+}
+
+/** The kit warns of each failed request and lost lease, which would fill the terminal during a search. */
+function emitWarning(host: Host, [warning]: [string | Error], callReal: () => unknown): void {
+  const text = typeof warning === 'string' ? warning : warning.message;
+  if (!host.events.captureWarning(text)) callReal();
+}
+
+export function processReplacements(): Replacement[] {
+  return [
+    ...listenerMethods.map((name) => ({ owner: process, name, call: forwardToListeners(name) })),
+    ...Object.entries({ emit, exit, abort, kill, emitWarning }).map(([name, call]) => ({ owner: process, name, call })),
+  ];
+}
