@@ -29,7 +29,10 @@ export interface ApiRequest {
    * limit, `client` is asked who the caller is, to choose a connection to evict. Default: a user.
    */
   admit(client?: () => ClientKind, principalName?: () => string): void;
-  /** Sends one TCP keep-alive probe, which keeps the connection in a firewall's table. The caller sees no bytes. */
+  /**
+   * Sends one TCP keep-alive probe, which keeps the connection in a firewall's table. The caller sees no bytes. Linux ends
+   * the connection after ten unanswered probes in a row.
+   */
   sendTcpProbe?(): void;
   /**
    * Reads the whole body, at most once. Rejects with `TOO_LARGE`, with `TIMEOUT` if it arrives too slowly, and

@@ -95,6 +95,8 @@ export interface ResponseStream<Response> {
    * is no message, or calls `sendProgress` if the client needs one.
    */
   readonly sendHeartbeat?: ((sendProgress: () => void) => void) | undefined;
+  /** The silence after which `sendHeartbeat` is due, if it differs from the usual one. */
+  readonly heartbeatAfterMs?: number | undefined;
 }
 
 /** A response too large to build in memory. The encodings of its parts concatenate to `byteLength` bytes. */

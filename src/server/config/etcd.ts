@@ -29,7 +29,7 @@ export interface EtcdConfig {
   readonly progressMs?: number | undefined;
   /**
    * What a quiet watch of the JSON gateway receives every 15 seconds: a `space`, a `progress` notification, or `none`,
-   * which is a TCP probe without data. `auto` sends a notification to the user agents `python-requests`, `aiohttp` and
+   * which is a TCP probe without data every 28 seconds. `auto` sends a notification to the user agents `python-requests`, `aiohttp` and
    * `AnyEvent-HTTP`, and a space to other clients. Default: `none`.
    */
   readonly jsonHeartbeat?: 'auto' | 'space' | 'progress' | 'none' | undefined;

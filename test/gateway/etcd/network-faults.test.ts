@@ -57,11 +57,12 @@ test('an election ends neither a keep-alive stream nor a watch', async () => {
 
 const sendTcpProbe = vi.fn();
 
-/** Returns the HTTP chunks of a JSON watch that is quiet for 31 s, and then gets a change. */
+/** Returns the HTTP chunks of a JSON watch that is quiet for a while, and then gets a change. */
 async function watchQuietly(
   setting: ConstructorParameters<typeof JsonGateway>[2],
   userAgent: string,
   start_revision = 0,
+  quietMs = 31_000,
 ) {
   const abort = new AbortController();
   sendTcpProbe.mockClear();
@@ -79,7 +80,7 @@ async function watchQuietly(
     readBodyBytes: () =>
       Promise.resolve(Buffer.from(JSON.stringify({ create_request: { key: btoa('a'), start_revision } }))),
   });
-  await cluster.advance(31_000);
+  await cluster.advance(quietMs);
   await node.put('a');
   await cluster.advance(1_000);
   abort.abort();
@@ -102,8 +103,17 @@ test.each([
   const grpc = node.open('Watch.Watch').send({ create_request: { key: 'quiet' } });
   await grpc.take(1);
   expect((await watchQuietly(setting, userAgent)).slice(1, -1)).toEqual(heartbeats);
-  expect(sendTcpProbe).toHaveBeenCalledTimes(2 - heartbeats.length);
+  expect(sendTcpProbe).toHaveBeenCalledTimes(heartbeats.length === 0 ? 1 : 0);
   expect(grpc.responses).toEqual([]);
+});
+
+test('four minutes hold fewer than the ten TCP probes at which Linux gives up, and no gap of 30 s', async () => {
+  const timesMs: number[] = [];
+  sendTcpProbe.mockImplementation(() => timesMs.push(node.backend.env.clock.nowMs()));
+  await watchQuietly('none', 'curl/8', 0, 300_000);
+  const [firstMs = 0, secondMs = Infinity] = timesMs;
+  expect(timesMs.filter((timeMs) => timeMs <= firstMs + 240_000).length).toBeLessThan(10);
+  expect(secondMs - firstMs).toBeLessThan(30_000);
 });
 
 test.each([

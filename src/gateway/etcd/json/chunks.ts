@@ -10,8 +10,14 @@ const resultEnd = Buffer.from('}\n');
 /** Without a newline, it becomes leading whitespace of the next message. lua-resty-etcd would fail on an empty line. */
 const space = Buffer.from(' ');
 
-/** What a quiet watch gets. A function sends no bytes, and keeps the connection open by other means. */
+/** What a quiet watch gets. A function sends no bytes, but a TCP probe. */
 export type JsonHeartbeat = 'space' | 'progress' | (() => void);
+
+/**
+ * Linux resets a connection after ten unanswered probes in a row, however far apart they are. At this interval, an outage
+ * of four minutes swallows at most nine, and a firewall still sees a packet every half minute.
+ */
+const tcpProbeIntervalMs = 28_000;
 
 /** The buffers of one message. */
 type Chunk = readonly Uint8Array[];
@@ -46,6 +52,10 @@ export class ChunkStream<Response> implements ResponseStream<Response>, AsyncIte
 
   send(response: Response, shared: readonly Response[] = []): void {
     if (!this.isEnded) this.push([resultStart, ...this.format(response, shared), resultEnd]);
+  }
+
+  get heartbeatAfterMs(): number | undefined {
+    return typeof this.heartbeat === 'function' ? tcpProbeIntervalMs : undefined;
   }
 
   sendHeartbeat(sendProgress: () => void): void {

@@ -29,7 +29,7 @@ const progressThrottleWatcherCount = 64;
 /** Silent watches are looked for this many times in each `etcd.progressMs`. */
 const checksPerProgressInterval = 5;
 /** A stream without pings gets a heartbeat after this much silence, so that firewalls keep its connection. */
-const heartbeatAfterMs = 15_000;
+const defaultHeartbeatAfterMs = 15_000;
 
 /** What all watch streams of a node share. */
 interface SharedWatchResources {
@@ -91,7 +91,7 @@ class WatchStream implements WatcherOwner, WatchTransport {
       this.finishServing = (error) => (error === undefined ? resolve() : reject(error));
       if (this.call.isCancelled) return this.end();
       this.call.signal.addEventListener('abort', () => this.end());
-      if (this.responses.sendHeartbeat !== undefined) this.scheduleHeartbeat(heartbeatAfterMs);
+      if (this.responses.sendHeartbeat !== undefined) this.scheduleHeartbeat(this.heartbeatAfterMs);
       this.handleRequests(requests).catch((error: unknown) => this.end(error as Error));
     });
   }
@@ -279,15 +279,19 @@ class WatchStream implements WatcherOwner, WatchTransport {
     });
   }
 
+  private get heartbeatAfterMs(): number {
+    return this.responses.heartbeatAfterMs ?? defaultHeartbeatAfterMs;
+  }
+
   private scheduleHeartbeat(delayMs: number): void {
     this.heartbeatTimer = this.context.backend.env.timers.set(Math.ceil(delayMs), () => {
       let lastSentMs = -Infinity;
       for (const watcher of this.watchers.values()) lastSentMs = Math.max(lastSentMs, watcher.lastSentMs);
-      const remainingMs = lastSentMs + heartbeatAfterMs - this.context.nowMs();
+      const remainingMs = lastSentMs + this.heartbeatAfterMs - this.context.nowMs();
       if (remainingMs > 0) return this.scheduleHeartbeat(remainingMs);
       const [oldest] = this.watchers.values();
       if (this.responses.isWritable) oldest?.sendHeartbeat();
-      this.scheduleHeartbeat(heartbeatAfterMs);
+      this.scheduleHeartbeat(this.heartbeatAfterMs);
     });
   }
 
