@@ -15,6 +15,10 @@ test.for<[string, (context: object) => object]>([
   ['a spread', (context) => ({ ...context })],
   ['a subobject', (context) => Object.create(context) as object],
   ['a copy of the descriptors', (context) => Object.defineProperties({}, Object.getOwnPropertyDescriptors(context))],
+  [
+    "a copy of the signal's descriptor alone",
+    (context) => Object.defineProperty({}, 'signal', Object.getOwnPropertyDescriptor(context, 'signal') ?? {}),
+  ],
   ['a proxy that formats names and wraps values', wrapFunctions],
 ])('%s has the signal', ([, wrap]) => {
   const controller = new AbortController();
