@@ -13,13 +13,13 @@ import { KvorumError } from '../base/errors.js';
 import type { KeyRecord, LeaseId, PutOperation } from '../kv/commands.js';
 import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
 import { sleepRandom } from './clock.js';
-import { isAborted, abortReason, stopListening, cancelOnAbort } from './abort-signals.js';
 import * as check from './arguments.js';
 import { withConflictCount, withUpdateContext } from './call-errors.js';
 import type { ClientEngine } from './engine/engine.js';
 import { refusalError } from './engine/failures.js';
 import { idleUpdateQueuesMax, queuedUpdateCallsMax } from './engine/limits.js';
 import { Entry } from './entry.js';
+import { KeyWaiters, waitForTurn } from './key-waiters.js';
 import type { UpdateFunction } from './api.js';
 
 export interface UpdateCall {
@@ -39,13 +39,9 @@ export interface UpdateWrite {
   readonly leaseId: LeaseId;
 }
 
-/** Removes a waiting update from its queue, either to run it or to fail it with `error`. */
-type Waiter = (error?: KvorumError) => void;
-
 /** This client's queue of updates for one key. */
 interface UpdateQueue {
-  /** In arrival order. */
-  readonly waiters: Set<Waiter>;
+  readonly waiters: KeyWaiters;
   /** The number of writes in the current burst. */
   consecutiveWriteCount: number;
   /** The total duration of those writes. */
@@ -196,7 +192,7 @@ export class UpdateRunner {
 
   #acquireQueue(key: ByteString): UpdateQueue {
     const queue = this.#idleQueues.get(key) ?? {
-      waiters: new Set(),
+      waiters: new KeyWaiters(),
       consecutiveWriteCount: 0,
       consecutiveWritesMs: 0,
       lastWrite: undefined,
@@ -208,11 +204,7 @@ export class UpdateRunner {
 
   /** Starts the next waiting update, or marks the queue idle. */
   #releaseQueue(key: ByteString, queue: UpdateQueue): void {
-    const [next] = queue.waiters;
-    if (next !== undefined) {
-      next();
-      return;
-    }
+    if (queue.waiters.startNext()) return;
     this.#activeQueues.delete(key);
     queue.lastWrite = undefined;
     this.#idleQueues.set(key, queue);
@@ -221,35 +213,19 @@ export class UpdateRunner {
   }
 
   /** Resolves with `undefined` when the update may run, or with the error that ended its wait. */
-  #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: UpdateCall): Promise<KvorumError | undefined> {
+  async #wait({ waiters }: UpdateQueue, { timeoutMs, signal }: UpdateCall): Promise<KvorumError | undefined> {
     if (this.#waiterCount >= queuedUpdateCallsMax) {
       const message = `${queuedUpdateCallsMax} updates of this client are already queued, which is the limit; wait for some to finish`;
-      return Promise.resolve(refusalError(message, { details: { updatesWaitingMax: queuedUpdateCallsMax } }));
+      return refusalError(message, { details: { updatesWaitingMax: queuedUpdateCallsMax } });
     }
-    return new Promise((resolve) => {
-      const end: Waiter = (error) => {
-        waiters.delete(end);
-        this.#waiterCount--;
-        this.#engine.endCallerWait();
-        timer.clear();
-        if (signal !== undefined) stopListening(signal, call);
-        resolve(error);
-      };
-      const timer = this.#engine.createTimer(() => {
-        const message = `timed out after ${timeoutMs} ms waiting for this client's earlier updates of the key; nothing was changed`;
-        end(new KvorumError('TIMEOUT', message));
-      });
-      const call = {
-        cancel: (cause: unknown) =>
-          end(new KvorumError('ABORTED', 'the update was aborted while it was queued', { cause })),
-      };
-      if (signal !== undefined) cancelOnAbort(signal, call);
-      waiters.add(end);
-      this.#waiterCount++;
-      this.#engine.beginCallerWait();
-      timer.set(this.#engine.nowMs() + timeoutMs);
-      if (isAborted(signal)) call.cancel(abortReason(signal));
-    });
+    const deadlineMs = this.#engine.nowMs() + timeoutMs;
+    const activity = "waiting for this client's earlier updates of the key";
+    this.#waiterCount++;
+    try {
+      return await waitForTurn(this.#engine, waiters, undefined, { timeoutMs, deadlineMs, signal, activity });
+    } finally {
+      this.#waiterCount--;
+    }
   }
 }
 

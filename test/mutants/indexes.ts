@@ -59,23 +59,21 @@ export const indexMutants: readonly Mutant[] = [
   },
   {
     id: 'IX7',
-    name: 'a write is skipped on a read that began before its call',
-    test: { file: likePlain, name: 'share no read that is older than their call' },
-    edits: [
-      { file: `${directory}/write-queue.ts`, find: ' && position <= this.#sharedRead.lastPosition', replace: '' },
-    ],
+    name: 'a dry run commits its write',
+    test: { file: likePlain, name: 'write nothing in a dry run' },
+    edits: [{ file: `${directory}/record-change.ts`, find: "value: { '<': '' }", replace: "version: { '<': 100 }" }],
   },
   {
     id: 'IX8',
-    name: 'a write is skipped on a read from before an earlier write',
-    test: { file: likePlain, name: 'share no read across a write' },
-    edits: [{ file: `${directory}/write-queue.ts`, find: '    this.#sharedRead = undefined;\n', replace: '' }],
-  },
-  {
-    id: 'IX9',
-    name: 'a write is skipped on a read that has not checked its guard',
-    test: { file: likePlain, name: 'share no read that has not checked their guard' },
-    edits: [{ file: `${directory}/write-queue.ts`, find: 'guardId === shared.guardId', replace: 'true' }],
+    name: 'a write is skipped on a dry run from before an earlier write',
+    test: { file: likePlain, name: 'use no dry run from before an earlier write' },
+    edits: [
+      {
+        file: `${directory}/write-queue.ts`,
+        find: 'own.latest?.round === this.#round',
+        replace: 'own.latest !== undefined',
+      },
+    ],
   },
   {
     id: 'IX10',

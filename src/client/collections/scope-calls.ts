@@ -2,7 +2,7 @@
 // refused and nothing handles that refusal. A synchronous write needs neither, because it throws at once.
 
 import * as check from '../arguments.js';
-import { requireScopeControl } from '../transactions/control.js';
+import { findScopeControl, type ScopeControl } from '../transactions/control.js';
 import type { TransactionScope } from '../transactions/types.js';
 
 /** The calls of a transaction for which later ones wait. These promises never reject. */
@@ -52,8 +52,10 @@ export function writeInOrder<T>(
   prepare: () => Promise<() => T | Promise<T>>,
 ): Promise<T> {
   const write: WriteState = { isPending: true, isObserved: false };
+  let control: ScopeControl | undefined;
   try {
-    requireScopeControl(scope).verifyBeforeCommit(() => verify(write));
+    control = findScopeControl(scope);
+    control?.verifyBeforeCommit(() => verify(write));
   } catch (error) {
     return Promise.reject(error as Error);
   }
@@ -76,6 +78,8 @@ export function writeInOrder<T>(
   const end = done.then(ignore, ignore);
   calls.lastWrite = end;
   calls.lastWriteByPrefix.set(prefix, end);
+  // Behind a wrapper, the transaction cannot learn of a refusal, which therefore stays an ordinary rejection.
+  if (control === undefined) return done.then((result) => result);
   const observed = ObservedPromise.of(done, write);
   // The transaction reports a refusal that nothing handles, so it must not also end the process.
   void Promise.prototype.then.call(observed, undefined, ignore);

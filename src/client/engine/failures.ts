@@ -33,7 +33,7 @@ export function abandonedError(
  * was reachable or able to serve it, TIMEOUT if the response was late.
  */
 export function deadlineError(
-  request: PendingRequest,
+  request: Pick<PendingRequest, 'state' | 'cause' | 'outcome' | 'timeoutMs'>,
   leaderKnown: boolean,
   connections: ConnectionDiagnostics,
 ): KvorumError {
@@ -62,7 +62,7 @@ export function deadlineError(
 }
 
 /** The error for a write that has waited for earlier writes until it could no longer finish in time. */
-export function backlogError({ timeoutMs, outcome }: PendingRequest): KvorumError {
+export function backlogError({ timeoutMs, outcome }: Pick<PendingRequest, 'timeoutMs' | 'outcome'>): KvorumError {
   const message = `writes arrive faster than the cluster applies them, and this one could no longer finish within ${timeoutMs} ms; send fewer at a time, or allow more time`;
   return refusalError(message, { outcome, details: { timeoutMs } });
 }

@@ -6,6 +6,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { KeyWaiters } from '../key-waiters.js';
 import type { WaitScope } from '../wait-scope.js';
 
 /** Further transactions retry without a permit. */
@@ -20,8 +21,8 @@ const fairnessPauseMsMax = 200;
 
 interface KeyConflictQueue {
   readonly key: ByteString;
-  /** In arrival order, each with the duration of its latest attempt. */
-  readonly attemptMsByWaiter: Map<() => void, number>;
+  /** Each with the duration of its latest attempt. */
+  readonly waiters: KeyWaiters<number>;
   /** Resolves when the running attempt of the permit's holder ends. */
   whenAttemptEnds: Promise<void> | undefined;
   /** Consecutive outcomes of the holders' attempts. One of the two is 0. */
@@ -58,7 +59,7 @@ export class ConflictQueues {
     const existing = this.#queues.get(key);
     const queue = existing ?? {
       key,
-      attemptMsByWaiter: new Map(),
+      waiters: new KeyWaiters<number>(),
       whenAttemptEnds: undefined,
       commitCount: 0,
       conflictCount: 0,
@@ -68,7 +69,10 @@ export class ConflictQueues {
       this.#queues.set(key, queue);
       activeQueueCount++;
     } else {
-      await this.#wait(queue, attemptMs, scope);
+      this.#waiterCount++;
+      const error = await queue.waiters.wait(this.#engine, scope, attemptMs);
+      this.#waiterCount--;
+      if (error !== undefined) throw error;
     }
     return new QueuePermit(this.#engine, queue, () => this.#grantNextPermit(queue));
   }
@@ -84,30 +88,8 @@ export class ConflictQueues {
       .find((end) => end !== undefined);
   }
 
-  #wait({ attemptMsByWaiter }: KeyConflictQueue, attemptMs: number, scope: WaitScope): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const leave = (): boolean => {
-        if (!attemptMsByWaiter.delete(start)) return false;
-        this.#waiterCount--;
-        this.#engine.endCallerWait();
-        return true;
-      };
-      const start = (): void => {
-        leave();
-        resolve();
-      };
-      attemptMsByWaiter.set(start, attemptMs);
-      this.#waiterCount++;
-      this.#engine.beginCallerWait();
-      scope.onEnd((error) => {
-        if (leave()) reject(error);
-      });
-    });
-  }
-
   #grantNextPermit(queue: KeyConflictQueue): void {
-    const [next] = queue.attemptMsByWaiter.keys();
-    if (next !== undefined) return next();
+    if (queue.waiters.startNext()) return;
     this.#queues.delete(queue.key);
     if (--activeQueueCount === 0) enclosingAttempt.disable();
   }
@@ -122,15 +104,9 @@ function isInsideRunningAttempt(): boolean {
  * Moves the waiters that are much quicker than an attempt of `attemptMs` to the front, and returns whether there are
  * any. They can commit between the writes of other clients, which may defeat the slow transaction indefinitely.
  */
-function promoteQuickerWaiters({ attemptMsByWaiter }: KeyConflictQueue, attemptMs: number): boolean {
+function promoteQuickerWaiters({ waiters }: KeyConflictQueue, attemptMs: number): boolean {
   if (attemptMs <= attemptOverrunGraceMs) return false;
-  const others = [...attemptMsByWaiter].filter(([, waiterMs]) => 2 * waiterMs + attemptOverrunGraceMs >= attemptMs);
-  if (others.length === attemptMsByWaiter.size) return false;
-  for (const [start, waiterMs] of others) {
-    attemptMsByWaiter.delete(start);
-    attemptMsByWaiter.set(start, waiterMs);
-  }
-  return true;
+  return waiters.promote((waiterMs) => 2 * waiterMs + attemptOverrunGraceMs < attemptMs);
 }
 
 /** The right to be this client's only retrying transaction on a key. */
@@ -196,7 +172,7 @@ export class QueuePermit {
     if (!this.#isHeld) return;
     const queue = this.#queue;
     queue.conflictCount = 0;
-    if (++queue.commitCount % commitsBeforePauseMax !== 0 || queue.attemptMsByWaiter.size === 0) return this.release();
+    if (++queue.commitCount % commitsBeforePauseMax !== 0 || queue.waiters.size === 0) return this.release();
     this.#isHeld = false;
     const pauseMs = Math.min(2 * attemptMs, fairnessPauseMsMax);
     this.#engine.sleepRandom(pauseMs, 2 * pauseMs, this.#grantNextPermit);

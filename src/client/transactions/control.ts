@@ -54,9 +54,16 @@ export interface ScopeControl {
 /** A registered symbol, so that the kit works with a client from another copy of the package. */
 export const scopeControl = Symbol.for('kvorum.scopeControl');
 
+/** `undefined` for a wrapper that has only the public methods of a scope. */
+export function findScopeControl(scope: TransactionScope): ScopeControl | undefined {
+  return (scope as { [scopeControl]?: ScopeControl })[scopeControl];
+}
+
 /** Throws INVALID_ARGUMENT unless `scope` is the argument of a `transact` function. */
 export function requireScopeControl(scope: TransactionScope): ScopeControl {
-  const control = (scope as { [scopeControl]?: ScopeControl })[scopeControl];
-  if (control === undefined) throw check.invalidArgumentError('expected the scope of a transact function');
-  return control;
+  const control = findScopeControl(scope);
+  if (control !== undefined) return control;
+  throw check.invalidArgumentError(
+    'expected the scope of a transact function; pass tx itself, not a copy of its methods',
+  );
 }

@@ -8,6 +8,7 @@ import { formatKey, withConflictCount } from '../call-errors.js';
 import { sleepRandom } from '../clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
+import { limitScope } from '../key-waiters.js';
 import { platform } from '../links/platform.js';
 import { WaitScope } from '../wait-scope.js';
 import { TransactionAttempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
@@ -78,14 +79,18 @@ class TransactCall<T> implements TransactContext {
 
   async run(): Promise<TransactResult<T>> {
     const { engine, waitScope, deadlineMs } = this;
-    waitScope.endOnAbort(this.#limits.signal, (cause) => uncommittedError('ABORTED', 'the call was aborted', cause));
-    const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) => {
-      if (isClosed) waitScope.stop(uncommittedError('CLOSED', 'the client was closed'));
+    const onDeadline = (): void => {
       // If a read is pending, let it end the call: it has the same deadline, and its error says why the cluster
       // did not respond.
-      else if (this.#attempt?.isReading === true) this.#attempt.expireWhenReadCompletes();
+      if (this.#attempt?.isReading === true) this.#attempt.expireWhenReadCompletes();
       else waitScope.stop(this.timeoutError());
-    });
+    };
+    limitScope(
+      engine,
+      waitScope,
+      { deadlineMs, signal: this.#limits.signal },
+      { errorOf: uncommittedError, onDeadline },
+    );
     try {
       return await this.#runWithRetries();
     } catch (error) {
@@ -96,7 +101,6 @@ class TransactCall<T> implements TransactContext {
       throw this.#conflictError(this.#conflictCount, error);
     } finally {
       this.#queuePermit?.release();
-      cancelDeadline();
       waitScope.close();
     }
   }
@@ -205,7 +209,7 @@ class TransactCall<T> implements TransactContext {
   }
 }
 
-function uncommittedError(code: 'ABORTED' | 'TIMEOUT' | 'CLOSED', reason: string, cause?: unknown): KvorumError {
+function uncommittedError(code: KvorumError['code'], reason: string, cause?: unknown): KvorumError {
   const details = { operation: 'transact' };
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
 }

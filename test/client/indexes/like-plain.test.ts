@@ -117,6 +117,22 @@ describe('the writes of one id', () => {
       (users) => users.put('1', { email: 'b' }, { ifAbsent: true }).catch(({ code }) => code),
       'CONFLICT',
     ],
+    [
+      'repeat unique keys',
+      (users, at) => users.put('2', { email: `taken${at % 30}`, age: at }).catch(({ details }) => details.reason),
+      'duplicate',
+    ],
+    [
+      'update to a unique key that is taken',
+      (users, at) => users.update('1', () => ({ email: `taken${at % 30}` })).catch(({ details }) => details.reason),
+      'duplicate',
+    ],
+    [
+      'have lost their guards',
+      (users, at) =>
+        users.put('1', { email: 'b' }, { guard: { key: 'lost', token: at + 1 } }).catch(({ code }) => code),
+      'GUARD_FAILED',
+    ],
     ['delete nothing', (users) => users.delete('2').then(({ deleted }) => deleted), 0],
     ['set different TTLs', (users, at) => users.setTtl('1', 600_000 - at).then(Boolean), true],
     ['remove a TTL', (users) => users.setTtl('1', null).then(Boolean), true],
@@ -137,6 +153,7 @@ describe('the writes of one id', () => {
     await using cluster = await testCluster({ roundTripMs: 100 });
     const users = indexedUsers(cluster.client({ timeoutMs: 1_000 }));
     await users.put('1', { email: 'a' }, { ttlMs: 600_000 });
+    await Promise.all(upTo(30).map((at) => users.put(`other${at}`, { email: `taken${at}` })));
     const guard = await cluster.client().lock('lock');
     const calls = upTo(100).map((at) => call(users, at, guard));
     for (let count = 0; count < 100; count++) {
@@ -146,7 +163,7 @@ describe('the writes of one id', () => {
     expect(new Set(await Promise.all(calls))).toEqual(new Set([expected]));
   });
 
-  test('refuse an async function without an unhandled rejection, also on a shared read', () =>
+  test('refuse an async function without an unhandled rejection, also in a dry run', () =>
     withCluster(async (kv) => {
       const users = indexedUsers(kv);
       const reject = () => Promise.reject(new Error('failed')) as never;
@@ -156,14 +173,14 @@ describe('the writes of one id', () => {
 
   test('are not refused for a full queue once they have their turn', async () => {
     await using cluster = await testCluster({ roundTripMs: 100 });
-    const kv = cluster.client();
+    const kv = cluster.client({ limits: { requestsMax: 100 } });
     const users = indexedUsers(kv);
     await users.put('1', { email: 'a' });
     const calls: Promise<unknown>[] = [users.put('1', { email: 'b' }), users.setTtl('1', 60_000)];
     const last = users.put('1', { email: 'c' });
     const setTtl = kv.setTtl.bind(kv);
     vi.spyOn(kv, 'setTtl').mockImplementation((...given) => {
-      calls.push(...upTo(10_002).map(() => users.delete('2').catch(({ code }) => code)));
+      calls.push(...upTo(102).map(() => users.delete('2').catch(({ code }) => code)));
       return setTtl(...given);
     });
     await last;
@@ -192,7 +209,7 @@ describe('the writes of one id', () => {
     expect((await users.get('1'))?.stored).toMatchObject({ version: 3, leaseId: 0 });
   });
 
-  test('share no read that has not checked their guard', () =>
+  test('each have their own guard checked', () =>
     withCluster(async (kv) => {
       const users = indexedUsers(kv);
       const held = await kv.lock('lock');
@@ -202,7 +219,7 @@ describe('the writes of one id', () => {
       expect(results.map(({ status }) => status === 'rejected')).toEqual(guards.map((guard) => guard === lost));
     }));
 
-  test('share no read across a write', () =>
+  test('use no dry run from before an earlier write', () =>
     withCluster(async (kv) => {
       const users = indexedUsers(kv);
       const remove = () => users.delete('1').then(({ deleted }) => deleted);
@@ -217,25 +234,42 @@ describe('the writes of one id', () => {
       expect(await Promise.all(calls)).toEqual([0, 0, 0, 'put', 1, 0]);
     }));
 
-  test('share no read that is older than their call', () =>
+  test('write nothing in a dry run', () =>
     withCluster(async (kv) => {
       const users = indexedUsers(kv);
-      const getWithRevision = kv.getWithRevision.bind(kv);
-      let late: ReturnType<Users['delete']> | undefined;
-      vi.spyOn(kv, 'getWithRevision').mockImplementationOnce(async (...given) => {
-        const read = await getWithRevision(...given);
-        await plainUsers(kv).put('1', { email: 'a' });
-        late = users.delete('1');
-        return read;
-      });
-      await Promise.all(upTo(3).map(() => users.delete('1')));
-      expect(await late).toMatchObject({ deleted: 1 });
+      const guard = { key: 'lost', token: 1 };
+      const put = (email: string, options = {}) => users.put('1', { email }, options).catch(({ code }) => code);
+      await Promise.all([put('refused', { guard }), put('refused', { guard }), put('a'), put('b')]);
+      expect(await users.get('1')).toMatchObject({ value: { email: 'b' }, stored: { version: 2 } });
     }));
+
+  test('waste a bounded number of dry runs each if skipped and real writes alternate', () =>
+    withCluster(async (kv) => {
+      const users = indexedUsers(kv);
+      const callsPerUpdate = async (count: number): Promise<number> => {
+        const change = vi.fn((at: number) => (at % 2 === 0 ? undefined : { email: String(at) }));
+        await Promise.all(upTo(count).map((at) => users.update('1', () => change(at), { timeoutMs: 600_000 })));
+        return change.mock.calls.length / count;
+      };
+      expect(Math.max(await callsPerUpdate(10), await callsPerUpdate(100))).toBeLessThan(6);
+    }));
+
+  test('fail like plain writes while no node is reachable', async () => {
+    await using cluster = await testCluster({ nodes: 1 });
+    const users = indexedUsers(cluster.client({ timeoutMs: 3_000 }));
+    await users.put('1', { email: 'a' });
+    cluster.crash(cluster.nodes[0] ?? '');
+    await cluster.advance(30_000);
+    const calls = [...upTo(3).map(() => users.put('1', { email: 'b' })), users.delete('1', { timeoutMs: 1_000 })];
+    for (const error of await Promise.all([...calls, users.setTtl('1', 60_000)].map(errorOf)))
+      expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none', details: { key: 'users/1' } });
+  });
 
   test('stop waiting at a timeout, an abort, the limit of the queue and close', async () => {
     await using cluster = await testCluster({ roundTripMs: 100 });
-    const kv = cluster.client();
+    const kv = cluster.client({ limits: { requestsMax: 100 } });
     const users = indexedUsers(kv);
+    await users.get('1');
     const controller = new AbortController();
     const first = users.put('1', { email: 'a' });
     const [timedOut, aborted] = [{ timeoutMs: 1 }, { signal: controller.signal }].map((options) =>
@@ -249,7 +283,7 @@ describe('the writes of one id', () => {
     await first;
     expect((await last)?.value.email).toBe('ab');
 
-    const queued = upTo(10_001).map(() => users.delete('1').catch((error: KvorumError) => error.code));
+    const queued = upTo(101).map(() => users.delete('1').catch((error: KvorumError) => error.code));
     expect(await errorOf(users.delete('1'))).toMatchObject({ code: 'OVERLOADED', outcome: 'none' });
     await kv.close();
     expect(new Set(await Promise.all(queued))).toEqual(new Set(['CLOSED']));
@@ -412,3 +446,18 @@ test.for(['put', 'delete'] as const)('a plain %s in a transaction never overtake
     expect((await plainUsers(kv).get('1'))?.value.email).toBe(kind === 'put' ? 'last' : undefined);
   }),
 );
+
+test('queries and deletes work on a wrapper that has only the public methods of a scope', () =>
+  withCluster(async (kv) => {
+    const users = indexedUsers(kv);
+    await users.put('1', { email: 'a', team: 'a' });
+    const methods = ['get', 'range', 'put', 'delete', 'putStamped', 'increment', 'expect'] as const;
+    await kv.transact(async (tx) => {
+      const wrapped = users.in(Object.fromEntries(methods.map((name) => [name, tx[name].bind(tx)])) as never);
+      expect((await wrapped.getBy('email', 'a'))?.id).toBe('1');
+      const [, page] = await Promise.all([wrapped.delete('1'), wrapped.page('team')]);
+      expect(page.entries).toEqual([]);
+      await expect(wrapped.put('2', { email: 'b' })).rejects.toThrow('pass tx itself');
+    });
+    expect([await users.count(), await kv.count({ prefix: 'users-by/email/' })]).toEqual([0, 0]);
+  }));

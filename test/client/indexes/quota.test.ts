@@ -100,3 +100,16 @@ test.for([plainUsers, indexedUsers])(
     expect(errors[0]?.message).toContain('quota');
   },
 );
+
+test('writes of one id that a full store refuses do not queue up, and do not keep a later delete from freeing space', async () => {
+  await using cluster = await testCluster({ roundTripMs: 100 });
+  const users = indexedUsers(cluster.client({ timeoutMs: 2_000 }));
+  await users.put('1', { email: '1' });
+  setQuota(cluster, 1);
+  await cluster.advance(2_000);
+  const puts = Array.from({ length: 50 }, (_, at) =>
+    users.put('1', { email: '1', note: `longer ${at}` }).catch((error: KvorumError) => error.code),
+  );
+  expect(await users.delete('1')).toMatchObject({ deleted: 1 });
+  expect(new Set(await Promise.all(puts))).toEqual(new Set(['NO_SPACE']));
+});

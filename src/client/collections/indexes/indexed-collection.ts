@@ -18,7 +18,7 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from '../../options.js';
-import { requireScopeControl } from '../../transactions/control.js';
+import { findScopeControl } from '../../transactions/control.js';
 import { parseExpiry } from '../../transactions/ttl-steps.js';
 import type { PutExpiry, TransactionScope, TransactResult } from '../../transactions/types.js';
 import type { CollectionEntry } from '../entry.js';
@@ -29,7 +29,7 @@ import { dropIndex } from './drop.js';
 import { DeclaredIndex, IndexLayout } from './layout.js';
 import { parseQuery, type QueryOptions } from './query-arguments.js';
 import { IndexReader } from './reader.js';
-import { runChange, type RecordChange } from './record-change.js';
+import { planChange, type RecordChange } from './record-change.js';
 import { Reindexer } from './reindex.js';
 import { ClientSnapshot, scopeSnapshot, toRecord, type Snapshot } from './snapshot.js';
 import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
@@ -100,9 +100,7 @@ export class IndexedCollectionClient<
     const bytes = this.#source.encodePut(id, value, lease);
     const expiry = { lease, ttlMs, keepLease };
     parseExpiry(expiry);
-    const { result } = await this.#write('put', id, given, bytes.length, (scope) =>
-      this.#preparePut(scope, id, bytes, expiry),
-    );
+    const { result } = await this.#write('put', id, given, (scope) => this.#preparePut(scope, id, bytes, expiry));
     return result;
   }
 
@@ -114,7 +112,7 @@ export class IndexedCollectionClient<
     }
     const given = check.checkOptions(options, 'delete');
     if (given.ifRevision !== undefined) check.checkRevision(given.ifRevision, 'ifRevision', 1);
-    const { result, existed } = await this.#write('delete', id, given, 0, (scope) =>
+    const { result, existed } = await this.#write('delete', id, given, (scope) =>
       this.#writer.prepareDelete(scope, id),
     );
     return { ...result, deleted: Number(existed) };
@@ -131,31 +129,20 @@ export class IndexedCollectionClient<
     const { ttlMs, timeoutMs, signal } = given;
     check.checkUpdateFunction(fn);
     parseExpiry({ ttlMs });
-    let hasFnThrown = false;
     const change = async (scope: TransactionScope): Promise<{ before?: Entry | undefined; value?: Uint8Array }> => {
       const seen: { before?: Entry | undefined; value?: Uint8Array } = {};
       const recordingFn: UpdateRecord<Value, Input> = (entry) => {
         seen.before = entry?.stored;
-        hasFnThrown = true;
-        const next = fn(entry);
-        hasFnThrown = false;
-        return next;
+        return fn(entry);
       };
       const apply = await this.#prepareUpdate(scope, id, recordingFn, { ttlMs });
       const after = (await apply())?.stored;
       return after === undefined || after === seen.before ? seen : { ...seen, value: after.value };
     };
-    const write = { operation: 'update', key: check.checkKey(key), bytes: 0 };
+    const write = { operation: 'update', key: check.checkKey(key) };
     const { result, revision } = await this.#transact(write, given, {
       run: change,
       wasSkipped: ({ value }) => value === undefined,
-      hasCallerThrown: () => hasFnThrown,
-      trySkip: (before) => {
-        const next: unknown = fn(before && this.entryOf(before));
-        // The transaction refuses a promise, but calls `fn` again and never sees this one.
-        if (next instanceof Promise) next.catch(() => undefined);
-        return next === undefined ? { result: { before } } : undefined;
-      },
     });
     const { before, value } = result;
     if (value === undefined) return before && this.entryOf(before);
@@ -184,9 +171,9 @@ export class IndexedCollectionClient<
     const given = check.checkOptions(options, 'setTtl');
     const { timeoutMs, signal } = given;
     const ttlChange = ttlMs === null ? 'remove' : 'set';
-    return writeQueues.run({ operation: 'setTtl', key, bytes: 0, ttlChange, timeoutMs, signal }, (turn) =>
-      plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() }),
-    );
+    return writeQueues.run({ operation: 'setTtl', key, ttlChange, timeoutMs, signal }, (turn) => ({
+      send: () => plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() }),
+    }));
   }
 
   async getBy(
@@ -226,7 +213,7 @@ export class IndexedCollectionClient<
     const plain = this.#source.plain.in(scope);
     const reader = (name: string): IndexReader<Value> => {
       const { stateKey, entryPrefix } = this.#index(name);
-      requireScopeControl(scope).addIndex(stateKey, entryPrefix);
+      findScopeControl(scope)?.addIndex(stateKey, entryPrefix);
       return this.#reader(name, scopeSnapshot(scope));
     };
     const write = <T>(prepare: () => Promise<() => Promise<T>>): Promise<T> => {
@@ -299,7 +286,7 @@ export class IndexedCollectionClient<
     check.checkGuard(guard);
     this.#checkForUndeclaredIndexes();
     return writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
-      runChange(client, write, turn, { signal, guard }, change),
+      planChange(client, write, turn, { signal, guard }, change),
     );
   }
 
@@ -308,7 +295,6 @@ export class IndexedCollectionClient<
     kind: 'put' | 'delete',
     id: string,
     given: PutOptions,
-    bytes: number,
     prepare: (scope: TransactionScope) => Promise<PreparedWrite>,
   ): Promise<{ result: WithPrevious<PutResult, Value>; existed: boolean }> {
     const key = check.checkKey(this.#source.keyOf(id));
@@ -318,21 +304,16 @@ export class IndexedCollectionClient<
       condition === undefined || condition.revision === (stored?.modRevision ?? 0);
     const isSkipped = (found: Entry | undefined): boolean =>
       !accepts(found) || (kind === 'delete' && found === undefined);
-    const { result: stored, revision } = await this.#transact<Entry | undefined>(
-      { operation: kind, key, bytes },
-      given,
-      {
-        run: async (scope) => {
-          const found = await (await prepare(scope))(accepts);
-          // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
-          if (!accepts(found) && given.guard !== undefined)
-            scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
-          return found;
-        },
-        wasSkipped: isSkipped,
-        trySkip: (found) => (isSkipped(found) ? { result: found } : undefined),
+    const { result: stored, revision } = await this.#transact<Entry | undefined>({ operation: kind, key }, given, {
+      run: async (scope) => {
+        const found = await (await prepare(scope))(accepts);
+        // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
+        if (!accepts(found) && given.guard !== undefined)
+          scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
+        return found;
       },
-    );
+      wasSkipped: isSkipped,
+    });
     if (condition !== undefined && !accepts(stored))
       throw conflictError(
         { kind, key, value: new Uint8Array(), condition },

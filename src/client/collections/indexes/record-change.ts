@@ -1,59 +1,86 @@
-// Runs the change of one indexed record once it has its turn: as a transaction or, if it changes nothing, on a shared read.
+// Runs the change of one indexed record as a transaction, unless a dry run has shown that it changes nothing.
 
 import { fromByteString } from '../../../base/bytes.js';
+import { KvorumError } from '../../../base/errors.js';
 import type { Kvorum } from '../../api.js';
-import { checkGuard } from '../../arguments.js';
-import { Entry } from '../../entry.js';
-import type { GetResult, WriteOptions } from '../../options.js';
+import type { WriteOptions } from '../../options.js';
+import { isTransient } from '../../transactions/attempt.js';
 import type { TransactionScope, TransactResult } from '../../transactions/types.js';
 import { asErrorOfWrite } from './write-errors.js';
-import type { QueuedWrite, WriteTurn } from './write-queues.js';
+import type { DryRun } from './write-queue.js';
+import type { QueuedWrite, WriteSteps, WriteTurn } from './write-queues.js';
 
 export interface RecordChange<T> {
   run(scope: TransactionScope): Promise<T>;
-  /** Whether `run` has written nothing. */
+  /** Whether `run` has left the record as it is. */
   wasSkipped(result: T): boolean;
-  /** Whether `run` has failed because the caller's function threw. */
-  hasCallerThrown?(): boolean;
-  /** Returns the result that `run` would have, if it would write nothing. */
-  trySkip(stored: Entry | undefined): { readonly result: T } | undefined;
 }
 
-export async function runChange<T>(
+/** `isOfCommit` is false for an error of `run`, such as a duplicate. */
+type Outcome<T> = TransactResult<T> | { readonly error: unknown; readonly isOfCommit: boolean };
+
+/** The store gives these refusals whether or not the compares of a commit hold. */
+const commitRefusals: readonly string[] = ['DENIED', 'GUARD_FAILED', 'NO_SPACE'];
+const wouldChange = new Error('the dry run would change the record');
+
+export function planChange<T>(
   client: Kvorum,
   write: QueuedWrite,
-  { queue, position, timeLeftMs, waitForTtlChanges }: WriteTurn,
+  { queue, timeLeftMs, waitForTtlChanges }: WriteTurn,
   { signal, guard }: WriteOptions,
   change: RecordChange<T>,
-): Promise<TransactResult<T>> {
-  const { key } = write;
-  if (queue.maySkip(position)) {
-    const checked = checkGuard(guard);
-    const guardId = checked && `${checked.createRevision} ${checked.key}`;
-    const read = (): Promise<GetResult> =>
-      readRecord(client, fromByteString(key), { timeoutMs: timeLeftMs(), signal, guard });
-    // If the read fails, the transaction reports the cause as an error of the write.
-    const shared = await queue.shareRead(position, guardId, read).catch(() => undefined);
-    // Each caller gets bytes of its own.
-    const skipped = shared && change.trySkip(shared.entry && new Entry({ ...shared.entry, key }));
-    if (shared !== undefined && skipped !== undefined) return { result: skipped.result, revision: shared.revision };
-  }
-  if (queue.isBlockedByTtlChanges()) await waitForTtlChanges();
-  queue.onSending();
-  try {
-    const outcome = await client.transactWithRevision(change.run, { timeoutMs: timeLeftMs(), signal, guard });
-    if (change.wasSkipped(outcome.result)) queue.onSkipped();
+): WriteSteps<TransactResult<T>> {
+  const transact = (run: RecordChange<T>['run'], attemptsMax?: number): Promise<Outcome<T>> =>
+    settle(run, (fn) => client.transactWithRevision(fn, { timeoutMs: timeLeftMs(), signal, guard, attemptsMax }));
+  const isUnchanged = (outcome: Outcome<T>): boolean =>
+    'error' in outcome ? isRefusal(outcome) : change.wasSkipped(outcome.result);
+  const dryRun: DryRun<Outcome<T>> = {
+    async start(sendsCommit) {
+      const outcome = await transact(async (scope) => {
+        const result = await change.run(scope);
+        if (change.wasSkipped(result)) return result;
+        if (!sendsCommit) throw wouldChange;
+        // No value is below the empty one. The leader does not evaluate values, so it applies the quota to the writes.
+        scope.expect({ key: fromByteString(write.key), value: { '<': '' } });
+        return result;
+      }, 1);
+      return isUnchanged(outcome) ? outcome : undefined;
+    },
+  };
+  const send = async (): Promise<TransactResult<T>> => {
+    const dryOutcome = queue.findDryOutcome(dryRun);
+    let outcome = dryOutcome && (await dryOutcome);
+    if (outcome === undefined) {
+      if (queue.isBlockedByTtlChanges()) await waitForTtlChanges();
+      outcome = await transact(change.run);
+    }
+    if (isUnchanged(outcome)) queue.onUnchanged('error' in outcome && outcome.isOfCommit);
+    else queue.onChanged();
+    if ('error' in outcome) throw asErrorOfWrite(outcome.error, write);
     return outcome;
+  };
+  return { send, dryRun };
+}
+
+async function settle<T>(
+  run: RecordChange<T>['run'],
+  transact: (run: RecordChange<T>['run']) => Promise<TransactResult<T>>,
+): Promise<Outcome<T>> {
+  let thrown: { readonly error: unknown } | undefined;
+  try {
+    return await transact((scope) =>
+      run(scope).catch((error: unknown) => {
+        thrown = { error };
+        throw error;
+      }),
+    );
   } catch (error) {
-    // The functions of the next updates may throw too. A shared read would not reveal the store's own refusals.
-    if (change.hasCallerThrown?.()) queue.onSkipped();
-    throw asErrorOfWrite(error, write);
+    return { error, isOfCommit: thrown === undefined || thrown.error !== error };
   }
 }
 
-async function readRecord(client: Kvorum, key: Uint8Array, { guard, ...options }: WriteOptions): Promise<GetResult> {
-  if (guard === undefined) return client.getWithRevision(key, { ...options, consistency: 'linearizable' });
-  // Only a commit checks a guard.
-  const { results, revision } = await client.txn({ success: [{ get: key }] }, { ...options, guard });
-  return { entry: results[0]?.entry, revision };
+/** Whether the write was refused, and a repetition would be too. */
+function isRefusal({ error, isOfCommit }: { readonly error: unknown; readonly isOfCommit: boolean }): boolean {
+  if (isOfCommit) return KvorumError.is(error) && error.outcome === 'none' && commitRefusals.includes(error.code);
+  return error !== wouldChange && !isTransient(error) && !KvorumError.is(error, 'COMPACTED');
 }

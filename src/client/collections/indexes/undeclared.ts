@@ -3,6 +3,7 @@
 
 import { fromByteString, prefixEnd, toByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
+import { hasReadRights } from '../../access/read-rights.js';
 import type { Kvorum } from '../../api.js';
 import * as check from '../../arguments.js';
 import { platform } from '../../links/platform.js';
@@ -60,6 +61,8 @@ function stateOf(client: Kvorum, id: string): CheckState {
 
 async function warnOfUndeclared(client: Kvorum, declaration: Declaration, { warnedNames }: CheckState): Promise<void> {
   const { recordPrefix, indexPrefix, names } = declaration;
+  // A writer may have rights only to the indexes that it declares.
+  if (!(await hasReadRights(client.access, [{ prefix: indexPrefix }]))) return;
   for await (const name of listIndexNames(client, indexPrefix)) {
     if (names.includes(name) || warnedNames.has(name)) continue;
     const index = new IndexLayout(recordPrefix, indexPrefix, name);

@@ -1,36 +1,37 @@
 // One client's running and waiting writes of one indexed record. They take turns, with two exceptions that keep calls on
-// a busy record from queuing up: a change of the TTL passes its turn on once it has begun, and calls that would change
-// nothing share one read.
+// a busy record from queuing up. A change of the TTL passes its turn on once it has begun. And after a write that has
+// changed nothing, the waiting ones are tried out together, because they will probably change nothing either.
 
-import type { GetResult } from '../../options.js';
+import { KeyWaiters } from '../../key-waiters.js';
 
 export type TtlChange = 'set' | 'remove';
 
-interface SharedRead extends GetResult {
-  /** The read began after the writes up to this position were called, so it is linearizable for each of them. */
-  readonly lastPosition: number;
-  /** Identifies the guard that held at the read. */
-  readonly guardId: string | undefined;
+/** A run of a write that changes nothing. It resolves with `undefined` unless the real run would change nothing either. */
+export interface DryRun<Outcome = unknown> {
+  /** With `sendsCommit`, it also finds out whether the store would refuse the commit. It never rejects. */
+  start(sendsCommit: boolean): Promise<Outcome | undefined>;
+  latest?: { readonly round: number; readonly outcome: Promise<Outcome | undefined> };
 }
 
+/** Once dry runs were wasted, each write that changes nothing allows this many more. */
+const dryRunsPerUnchangedWrite = 4;
+
 export class WriteQueue {
-  /** The functions that start the waiting writes, in arrival order. Each removes itself when it is called. */
-  readonly waiters = new Set<() => void>();
-  /** The same for the write that has the turn, while it waits for the running changes of the TTL. */
-  readonly ttlWaiters = new Set<() => void>();
-  #arrivalCount = 0;
+  readonly waiters = new KeyWaiters<DryRun | undefined>();
+  /** The write that has the turn, while it waits for the running changes of the TTL. */
+  readonly ttlWaiters = new KeyWaiters<undefined>();
   #isTurnTaken = false;
   #ttlChangeCount = 0;
   #ttlChange: TtlChange | undefined;
-  #wasLastWriteSkipped = false;
-  #sharedRead: SharedRead | undefined;
+  /** The outcome of a dry run holds only in the round in which it began. */
+  #round = 0;
+  /** The consecutive writes that have changed nothing. */
+  #unchangedCount = 0;
+  #wasCommitRefused = false;
+  #hasWastedDryRuns = false;
 
   get isIdle(): boolean {
     return !this.#isTurnTaken && this.#ttlChangeCount === 0;
-  }
-
-  takePosition(): number {
-    return ++this.#arrivalCount;
   }
 
   /** Returns false if the write must wait. */
@@ -41,9 +42,7 @@ export class WriteQueue {
   }
 
   passTurn(): void {
-    const [startNext] = this.waiters;
-    this.#isTurnTaken = startNext !== undefined;
-    startNext?.();
+    this.#isTurnTaken = this.waiters.startNext();
   }
 
   /** Whether a write must wait for running changes of the TTL. Only changes of the same kind overlap. */
@@ -58,35 +57,43 @@ export class WriteQueue {
 
   onTtlChangeEnded(): void {
     this.#ttlChangeCount--;
-    if (this.#ttlChangeCount === 0) for (const resume of this.ttlWaiters) resume();
+    if (this.#ttlChangeCount === 0) this.ttlWaiters.startNext();
   }
 
-  /** Whether a shared read is at hand for the running write, or worth its round trip because the last write was skipped. */
-  maySkip(position: number): boolean {
-    return this.#findSharedRead(position) !== undefined || (this.#wasLastWriteSkipped && this.waiters.size > 0);
+  /**
+   * Returns the outcome of a valid dry run of the write that has the turn, if there is one or if one is worth its round
+   * trip. That run may miss the changes of the TTL that overlap the write's call.
+   */
+  findDryOutcome<Outcome>(own: DryRun<Outcome>): Promise<Outcome | undefined> | undefined {
+    if (own.latest?.round === this.#round) return own.latest.outcome;
+    if (this.#unchangedCount === 0 || this.waiters.size === 0) return undefined;
+    const outcome = this.#start(own);
+    let allowed = this.#hasWastedDryRuns ? dryRunsPerUnchangedWrite * this.#unchangedCount : Infinity;
+    for (const dryRun of this.waiters.details()) {
+      if (allowed-- === 0) break;
+      if (dryRun !== undefined) void this.#start(dryRun);
+    }
+    return outcome;
   }
 
-  /** Returns the record as the running write would find it, except for changes of the TTL that overlap its call. */
-  async shareRead(position: number, guardId: string | undefined, read: () => Promise<GetResult>): Promise<GetResult> {
-    const shared = this.#findSharedRead(position);
-    if (shared !== undefined && (guardId === undefined || guardId === shared.guardId)) return shared;
-    const lastPosition = this.#arrivalCount;
-    this.#sharedRead = { ...(await read()), lastPosition, guardId };
-    return this.#sharedRead;
+  /** Called after a write that may have changed the record. */
+  onChanged(): void {
+    this.#round++;
+    this.#hasWastedDryRuns ||= this.#unchangedCount > 0;
+    this.#unchangedCount = 0;
+    this.#wasCommitRefused = false;
   }
 
-  /** Called before anything is sent that may change the record's value. */
-  onSending(): void {
-    this.#sharedRead = undefined;
-    this.#wasLastWriteSkipped = false;
+  onUnchanged(wasCommitRefused: boolean): void {
+    this.#unchangedCount++;
+    if (!wasCommitRefused || this.#wasCommitRefused) return;
+    // The dry runs so far have sent no commits.
+    this.#wasCommitRefused = true;
+    this.#round++;
   }
 
-  /** Called if what was sent has probably changed nothing. */
-  onSkipped(): void {
-    this.#wasLastWriteSkipped = true;
-  }
-
-  #findSharedRead(position: number): SharedRead | undefined {
-    return this.#sharedRead !== undefined && position <= this.#sharedRead.lastPosition ? this.#sharedRead : undefined;
+  #start<Outcome>(dryRun: DryRun<Outcome>): Promise<Outcome | undefined> {
+    dryRun.latest = { round: this.#round, outcome: dryRun.start(this.#wasCommitRefused) };
+    return dryRun.latest.outcome;
   }
 }

@@ -7,31 +7,33 @@ import * as check from '../../arguments.js';
 import { withKeyContext } from '../../call-errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
 import { refusalError } from '../../engine/failures.js';
-import { queuedUpdateCallsMax } from '../../engine/limits.js';
+import { waitForTurn, type KeyWaiters } from '../../key-waiters.js';
 import type { CallOptions } from '../../options.js';
-import { timeLeftMs, WaitScope } from '../../wait-scope.js';
-import { WriteQueue, type TtlChange } from './write-queue.js';
+import { timeLeftMs } from '../../wait-scope.js';
+import { WriteQueue, type DryRun, type TtlChange } from './write-queue.js';
 
 export interface QueuedWrite extends CallOptions {
   /** Names the call in errors. */
   readonly operation: string;
   readonly key: ByteString;
-  /** The size of the value that the write holds while it waits. */
-  readonly bytes: number;
   /** Set if the write changes only the record's TTL. */
   readonly ttlChange?: TtlChange;
 }
 
-/** What a write gets when it may run. */
 export interface WriteTurn {
   readonly queue: WriteQueue;
-  readonly position: number;
   timeLeftMs(): number;
   /** Resolves when the running changes of the TTL have ended. There must be some. */
   waitForTtlChanges(): Promise<void>;
 }
 
-const waitingBytesMax = 256 * 1_048_576;
+export interface WriteSteps<T> {
+  /** Called when the write has its turn. */
+  send(): Promise<T>;
+  readonly dryRun?: DryRun;
+}
+
+const waitActivity = 'the write waited for earlier ones of the record';
 
 export class WriteQueues {
   readonly #engine: ClientEngine;
@@ -39,32 +41,35 @@ export class WriteQueues {
   /** Only keys with a running write have a queue. */
   readonly #queuesByKey = new Map<ByteString, WriteQueue>();
   #waiterCount = 0;
-  #waitingBytes = 0;
 
   constructor(engine: ClientEngine, defaultTimeoutMs: number) {
     this.#engine = engine;
     this.#defaultTimeoutMs = defaultTimeoutMs;
   }
 
-  /** Calls `send` when the earlier writes of the key have ended or, if they only change its TTL, have begun. */
-  async run<T>(write: QueuedWrite, send: (turn: WriteTurn) => Promise<T>): Promise<T> {
+  /** Sends the write when the earlier ones of the key have ended or, if they only change its TTL, have begun. */
+  async run<T>(write: QueuedWrite, plan: (turn: WriteTurn) => WriteSteps<T>): Promise<T> {
     const { key, operation, ttlChange } = write;
+    const engine = this.#engine;
     const timeoutMs = check.checkTimeout(write.timeoutMs, this.#defaultTimeoutMs);
-    const deadlineMs = this.#engine.nowMs() + timeoutMs;
+    const limits = { timeoutMs, deadlineMs: engine.nowMs() + timeoutMs, signal: check.checkSignal(write.signal) };
     const queue = this.#queuesByKey.get(key) ?? new WriteQueue();
     this.#queuesByKey.set(key, queue);
-    const position = queue.takePosition();
     let hasWaited = false;
-    const leftMs = (): number => (hasWaited ? timeLeftMs(deadlineMs, this.#engine.nowMs()) : timeoutMs);
-    const waitAmong = async (waiters: Set<() => void>): Promise<void> => {
+    const explainTimeout = (): KvorumError | undefined => engine.findOutageError(timeoutMs);
+    const waitAmong = async <Detail>(waiters: KeyWaiters<Detail>, detail: Detail): Promise<void> => {
       // A write that was admitted to the queue is not refused in favour of later ones.
-      const limitError = hasWaited ? undefined : this.#findLimitError(write);
+      if (!hasWaited) this.#checkLimit(write);
       hasWaited = true;
-      const error = limitError ?? (await this.#wait(waiters, write, timeoutMs, deadlineMs));
+      this.#waiterCount++;
+      const options = { ...limits, activity: waitActivity, explainTimeout };
+      const error = await waitForTurn(engine, waiters, detail, options).finally(() => this.#waiterCount--);
       if (error !== undefined) throw withKeyContext(operation, key, error);
     };
-    const waitForTtlChanges = (): Promise<void> => waitAmong(queue.ttlWaiters);
-    if (!queue.tryTakeTurn()) await waitAmong(queue.waiters);
+    const waitForTtlChanges = (): Promise<void> => waitAmong(queue.ttlWaiters, undefined);
+    const leftMs = (): number => (hasWaited ? timeLeftMs(limits.deadlineMs, engine.nowMs()) : timeoutMs);
+    const { send, dryRun } = plan({ queue, timeLeftMs: leftMs, waitForTtlChanges });
+    if (!queue.tryTakeTurn()) await waitAmong(queue.waiters, dryRun);
     let hasTurn = true;
     try {
       if (ttlChange !== undefined) {
@@ -73,7 +78,13 @@ export class WriteQueues {
         queue.passTurn();
         hasTurn = false;
       }
-      return await send({ queue, position, timeLeftMs: leftMs, waitForTtlChanges });
+      return await send();
+    } catch (error) {
+      // A write that gets its turn just before its deadline has no time to find out why the cluster does not serve.
+      const isLate = hasWaited && engine.nowMs() >= limits.deadlineMs - 1;
+      const isUnexplained = isLate && KvorumError.is(error, 'TIMEOUT') && error.outcome === 'none';
+      const outage = isUnexplained ? explainTimeout() : undefined;
+      throw outage === undefined ? error : withKeyContext(operation, key, outage);
     } finally {
       if (hasTurn) queue.passTurn();
       else queue.onTtlChangeEnded();
@@ -81,45 +92,11 @@ export class WriteQueues {
     }
   }
 
-  #findLimitError({ bytes }: QueuedWrite): KvorumError | undefined {
-    if (this.#waiterCount < queuedUpdateCallsMax && this.#waitingBytes + bytes <= waitingBytesMax) return undefined;
-    const message = `${this.#waiterCount} indexed writes of this client with ${this.#waitingBytes} bytes are already queued, and the limits are ${queuedUpdateCallsMax} and ${waitingBytesMax}; wait for some to finish`;
-    return refusalError(message, { details: { writesWaitingMax: queuedUpdateCallsMax, waitingBytesMax } });
-  }
-
-  /** Resolves with `undefined` when the write may run, or with the error that ended its wait. */
-  #wait(
-    waiters: Set<() => void>,
-    write: QueuedWrite,
-    timeoutMs: number,
-    deadlineMs: number,
-  ): Promise<KvorumError | undefined> {
-    const { signal, bytes } = write;
-    const engine = this.#engine;
-    const scope = new WaitScope();
-    const errorOf = (code: 'ABORTED' | 'CLOSED' | 'TIMEOUT', what: string, cause?: unknown): KvorumError =>
-      new KvorumError(code, `${what} while the write waited for earlier ones of the record; nothing was changed`, {
-        cause,
-      });
-    scope.endOnAbort(check.checkSignal(signal), (cause) => errorOf('ABORTED', 'the call was aborted', cause));
-    const cancelDeadline = engine.setDeadline(deadlineMs, (isClosed) =>
-      scope.stop(isClosed ? errorOf('CLOSED', 'the client was closed') : errorOf('TIMEOUT', `${timeoutMs} ms passed`)),
-    );
-    return new Promise((resolve) => {
-      const end = (error?: KvorumError): void => {
-        waiters.delete(end);
-        this.#waiterCount--;
-        this.#waitingBytes -= bytes;
-        cancelDeadline();
-        scope.close();
-        engine.endCallerWait();
-        resolve(error);
-      };
-      waiters.add(end);
-      this.#waiterCount++;
-      this.#waitingBytes += bytes;
-      engine.beginCallerWait();
-      scope.onEnd(end);
-    });
+  #checkLimit({ operation, key }: QueuedWrite): void {
+    const { requestsMax } = this.#engine.limits;
+    if (this.#waiterCount < requestsMax) return;
+    const message = `${requestsMax} indexed writes of this client are already queued, which is its limit of pending requests; wait for some to finish`;
+    const details = { requestsMax, writesWaitingMax: requestsMax };
+    throw withKeyContext(operation, key, refusalError(message, { details }));
   }
 }

@@ -5,7 +5,7 @@ import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
 import { withKeyContext } from '../../call-errors.js';
 import type { Entry } from '../../entry.js';
-import { requireScopeControl } from '../../transactions/control.js';
+import { findScopeControl, requireScopeControl } from '../../transactions/control.js';
 import type { PutExpiry, TransactionScope } from '../../transactions/types.js';
 import { readWithoutLocks } from '../lock-keys.js';
 import type { DeclaredIndex } from './layout.js';
@@ -63,9 +63,9 @@ export class IndexWriter<Value> {
 
   async prepareDelete(scope: TransactionScope, id: string): Promise<PreparedWrite> {
     const key = this.#records.prefix + id;
-    const currentEntries = await requireScopeControl(scope).readTogether([key], []);
-    return (accepts = () => true) => {
-      const stored = currentEntries().get(key)?.[0];
+    const currentEntries = await findScopeControl(scope)?.readTogether([key], []);
+    return async (accepts = () => true) => {
+      const stored = currentEntries === undefined ? await scope.get(key) : currentEntries().get(key)?.[0];
       if (accepts(stored)) {
         const record = toRecord(this.#records, stored);
         scope.delete(key);
@@ -74,7 +74,7 @@ export class IndexWriter<Value> {
           if (entryKey !== undefined) scope.delete(entryKey);
         }
       }
-      return Promise.resolve(stored);
+      return stored;
     };
   }
 
