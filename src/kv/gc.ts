@@ -7,6 +7,9 @@
 // live at the compacted revision, and never goes beyond the compacted revision of the durable state. If a
 // compaction keeps the changes of its own revision, this file treats the revision before it as the compacted
 // revision.
+//
+// The unit of progress is a slice, which ends at a revision boundary. A large slice is written in several batches, in
+// history order. The stored progress then still names the whole slice, so a crash repeats it.
 
 import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
@@ -33,18 +36,31 @@ import { decodeSuperseded, supersededKey, type PredecessorLink } from './records
 import { decodeVersion, readVersionKey } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
-/** Records deleted per batch. A revision is never split, so a batch may hold more. */
+/** Records deleted per slice. A slice ends only between revisions, so it may hold more. */
 const sliceRecordsMax = 8_192;
+/** A larger slice is divided into equal batches, because flushes wait for the batch in progress. */
+const batchRecordsMax = 2 * sliceRecordsMax;
 /** Records per fetch of `warmPageCache`. A flush waits for the fetch in progress. */
 const cacheWarmupRecordsMax = 256;
 
-/** One batch of deletions, covering history through a revision. */
-interface DeletionBatch {
+/** The garbage through a revision. */
+interface Slice {
   throughRevision: Revision;
-  readonly supersededPositions: HistoryPosition[];
-  readonly tombstonePositions: HistoryPosition[];
+  /** The deletions, and the versions that superseded another, in history order. */
+  readonly versions: PredecessorLink[];
+  /** The number of history records to delete. */
+  recordCount: number;
   /** The keys of `G/` records that are fully processed. */
   readonly supersededKeys: ByteString[];
+  /** How many of `versions` have been put into batches. */
+  batchedCount: number;
+}
+
+/** The deletions of one write to the store. */
+interface DeletionBatch {
+  readonly supersededPositions: HistoryPosition[];
+  readonly tombstonePositions: HistoryPosition[];
+  readonly supersededKeys: readonly ByteString[];
 }
 
 export class GarbageCollector {
@@ -54,11 +70,17 @@ export class GarbageCollector {
   private storedProgress: GcProgress = noGcProgress;
   /** Garbage through this revision is deleted, even if the store's record does not show it yet. */
   private collectedThroughRevision: Revision = 0;
-  /** The next batch, ready to be written. */
+  /** The slice that is read, and not yet deleted in full. */
+  private slice: Slice | undefined;
+  /** The next batch of that slice, ready to be written. */
   private pendingDeletions: DeletionBatch | undefined;
   private isReadingSlice = false;
   /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
   private passTargetRevision: Revision | undefined;
+  /** Some batches of a slice are written, and others are not. No view may be captured meanwhile. */
+  isMidSlice = false;
+  /** The number of history records that this process has deleted. */
+  deletedRecordCount = 0;
 
   /** `compactedRevision` returns the compacted revision of the durable state. */
   constructor(store: OrderedStore, compactedRevision: () => Revision) {
@@ -85,10 +107,12 @@ export class GarbageCollector {
   /** Whether there is work to do and no batch is in progress. */
   get isCollectionDue(): boolean {
     if (this.isReadingSlice || this.pendingDeletions !== undefined) return false;
-    return (
-      this.collectedThroughRevision < this.compactedRevision() ||
-      this.storedProgress.doneThroughRevision !== this.storedProgress.startedThroughRevision
-    );
+    return this.hasGarbage || this.storedProgress.doneThroughRevision !== this.storedProgress.startedThroughRevision;
+  }
+
+  /** Whether a durable compaction has left records to delete. */
+  get hasGarbage(): boolean {
+    return this.collectedThroughRevision < this.compactedRevision();
   }
 
   /** True from when a compaction overtakes the current pass until no garbage is left. */
@@ -96,46 +120,37 @@ export class GarbageCollector {
     return this.passTargetRevision !== undefined && this.compactedRevision() > this.passTargetRevision;
   }
 
-  /** Collects the next batch. `done` gets CORRUPT or a store error. */
+  /** Prepares the next batch, and reads a new slice if the last one is deleted. `done` gets CORRUPT or a store error. */
   readSlice(done: DoneCallback): void {
     assert(this.isCollectionDue, 'garbage collection is not due');
     this.isReadingSlice = true;
     this.passTargetRevision ??= this.compactedRevision();
-    const pendingDeletions: DeletionBatch = {
-      throughRevision: this.collectedThroughRevision,
-      supersededPositions: [],
-      tombstonePositions: [],
-      supersededKeys: [],
+    const finish: DoneCallback = (error) => {
+      this.isReadingSlice = false;
+      done(error);
     };
-    this.readSuperseded(pendingDeletions, this.compactedRevision(), (error) => {
-      const finish: DoneCallback = (failure) => {
-        this.isReadingSlice = false;
-        if (failure === undefined) this.pendingDeletions = pendingDeletions;
-        done(failure);
-      };
-      if (error === undefined) this.warmPageCache(pendingDeletions.tombstonePositions, 0, finish);
+    if (this.slice !== undefined) return this.prepareBatch(this.slice, finish);
+    const throughRevision = this.collectedThroughRevision;
+    const slice: Slice = { throughRevision, versions: [], recordCount: 0, supersededKeys: [], batchedCount: 0 };
+    this.readSuperseded(slice, this.compactedRevision(), (error) => {
+      if (error === undefined) this.prepareBatch(slice, finish);
       else finish(error);
     });
   }
 
   /**
-   * Returns the collected batch. It must be written unchanged, with no other batch between this call and its
+   * Returns the prepared batch. It must be written unchanged, with no other batch between this call and its
    * completion.
    */
   takeDeletions(): Iterable<StoreOperation> {
-    const { pendingDeletions, collectedThroughRevision } = this;
-    assert(pendingDeletions !== undefined, 'no garbage collection batch was gathered');
-    const isEmpty =
-      pendingDeletions.supersededPositions.length === 0 && pendingDeletions.tombstonePositions.length === 0;
+    const { slice, pendingDeletions, collectedThroughRevision } = this;
+    assert(slice !== undefined && pendingDeletions !== undefined, 'no garbage collection batch was gathered');
     // `startedThroughRevision` never decreases, because a restore or an interrupted collection may have left gaps in history
     // beyond this slice.
-    const startedThroughRevision = Math.max(
-      this.storedProgress.startedThroughRevision,
-      pendingDeletions.throughRevision,
-    );
+    const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);
     this.storedProgress = {
       startedThroughRevision,
-      doneThroughRevision: isEmpty ? pendingDeletions.throughRevision : collectedThroughRevision,
+      doneThroughRevision: slice.recordCount === 0 ? slice.throughRevision : collectedThroughRevision,
     };
     const { store, storedProgress } = this;
     return { [Symbol.iterator]: () => deleteOperations(store, pendingDeletions, storedProgress) };
@@ -143,10 +158,26 @@ export class GarbageCollector {
 
   /** Records that the batch is durable. */
   onBatchWritten(): void {
-    assert(this.pendingDeletions !== undefined, 'a garbage collection batch completed but none was started');
-    this.collectedThroughRevision = this.pendingDeletions.throughRevision;
+    const { slice, pendingDeletions } = this;
+    assert(
+      slice !== undefined && pendingDeletions !== undefined,
+      'a garbage collection batch completed but none was started',
+    );
+    this.deletedRecordCount += pendingDeletions.supersededPositions.length + pendingDeletions.tombstonePositions.length;
     this.pendingDeletions = undefined;
-    if (this.collectedThroughRevision >= this.compactedRevision()) this.passTargetRevision = undefined;
+    this.isMidSlice = slice.batchedCount < slice.versions.length;
+    if (this.isMidSlice) return;
+    this.slice = undefined;
+    this.collectedThroughRevision = slice.throughRevision;
+    if (!this.hasGarbage) this.passTargetRevision = undefined;
+  }
+
+  private prepareBatch(slice: Slice, done: DoneCallback): void {
+    const batch = takeNextBatch(slice);
+    this.warmPageCache(batch.tombstonePositions, 0, (error) => {
+      if (error === undefined) [this.slice, this.pendingDeletions] = [slice, batch];
+      done(error);
+    });
   }
 
   /**
@@ -173,8 +204,8 @@ export class GarbageCollector {
   }
 
   /** Reads `G/` records until the slice is full. */
-  private readSuperseded(slice: DeletionBatch, compacted: Revision, done: DoneCallback): void {
-    if (slice.throughRevision >= compacted || deletionCount(slice) >= sliceRecordsMax) return done(undefined);
+  private readSuperseded(slice: Slice, compacted: Revision, done: DoneCallback): void {
+    if (slice.throughRevision >= compacted || slice.recordCount >= sliceRecordsMax) return done(undefined);
     const start = supersededKey(slice.throughRevision + 1);
     this.store.fetchRange({ start, end: supersededPrefixEnd, limit: 1, reverse: false }, (error, [record]) => {
       if (error !== undefined) return done(error);
@@ -191,7 +222,7 @@ export class GarbageCollector {
   }
 
   /** Scans history after `position` until the slice is full, stopping at a revision boundary. */
-  private readHistory(slice: DeletionBatch, position: HistoryPosition, through: Revision, done: DoneCallback): void {
+  private readHistory(slice: Slice, position: HistoryPosition, through: Revision, done: DoneCallback): void {
     this.store.fetchRange(historyPageRange(position, through), (error, records) => {
       if (error !== undefined) return done(error);
       let next = position;
@@ -199,7 +230,7 @@ export class GarbageCollector {
       const corruption = catchKvorumError(() => {
         for (const { key: storeKey, value } of records) {
           const here = parseHistoryKey(storeKey) ?? position;
-          isFull = here.revision > next.revision && deletionCount(slice) >= sliceRecordsMax;
+          isFull = here.revision > next.revision && slice.recordCount >= sliceRecordsMax;
           if (isFull) return;
           next = here;
           const { revision, sub } = here;
@@ -215,18 +246,29 @@ export class GarbageCollector {
   }
 }
 
-function deletionCount({ supersededPositions, tombstonePositions }: DeletionBatch): number {
-  return supersededPositions.length + tombstonePositions.length;
+function addVersionToSlice(slice: Slice, version: PredecessorLink): void {
+  const count = Number(version.previousRevision !== 0) + Number(version.deleted);
+  if (count > 0) slice.versions.push(version);
+  slice.recordCount += count;
 }
 
-function addVersionToSlice(slice: DeletionBatch, version: PredecessorLink): void {
-  const { revision, sub, deleted, previousRevision, previousSub } = version;
-  if (previousRevision !== 0) slice.supersededPositions.push({ revision: previousRevision, sub: previousSub });
-  if (deleted) slice.tombstonePositions.push({ revision, sub });
+/** A tombstone goes together with the version before it, because a snapshot or backup rejects one without the other. */
+function takeNextBatch(slice: Slice): DeletionBatch {
+  const { versions, recordCount, batchedCount } = slice;
+  const versionsPerBatch = Math.ceil(versions.length / Math.max(1, Math.ceil(recordCount / batchRecordsMax)));
+  slice.batchedCount = Math.min(versions.length, batchedCount + versionsPerBatch);
+  const supersededKeys = slice.batchedCount === versions.length ? slice.supersededKeys : [];
+  const batch: DeletionBatch = { supersededPositions: [], tombstonePositions: [], supersededKeys };
+  for (const version of versions.slice(batchedCount, slice.batchedCount)) {
+    const { previousRevision, previousSub, deleted } = version;
+    if (previousRevision !== 0) batch.supersededPositions.push({ revision: previousRevision, sub: previousSub });
+    if (deleted) batch.tombstonePositions.push(version);
+  }
+  return batch;
 }
 
 /** Adds a `G/` record to the slice unless there is a gap before it. Returns the record's first revision. */
-function addSupersededToSlice(slice: DeletionBatch, { key, value }: StoreRecord, compacted: Revision): Revision {
+function addSupersededToSlice(slice: Slice, { key, value }: StoreRecord, compacted: Revision): Revision {
   const { firstRevision, lastRevision, versions } = decodeSuperseded(key, value);
   if (firstRevision > slice.throughRevision + 1) return firstRevision;
   for (const version of versions) {

@@ -224,6 +224,16 @@ export class StateMachine {
     return this.txn.supersededBytes;
   }
 
+  /** The part of `supersededBytes` that a durable compaction has turned into garbage. */
+  get compactedBytes(): number {
+    return this.txn.compactedSizes.bytesThrough(this.durableState.prunedRevision);
+  }
+
+  /** The part of `compactedBytes` that is deleted from the store. */
+  get collectedBytes(): number {
+    return this.txn.compactedSizes.bytesThrough(this.gc.collectedRevision);
+  }
+
   /** The size of the live keys and values; `undefined` if it was not saved, until `measureDataSize` succeeds. */
   get dataBytes(): number | undefined {
     return this.dataSize.bytes;
@@ -391,6 +401,7 @@ export class StateMachine {
         if (corruption !== undefined) return done(corruption);
         loadTables(this.store, this.tables, (loadError) => {
           this.tables.publishSizes();
+          this.txn.recordCompactedSize();
           done(loadError ?? catchKvorumError(() => this.checkTables(applied)));
         });
       });
@@ -610,6 +621,7 @@ export class StateMachine {
   onFlushCompleted(): void {
     this.memtables.markFlushed();
     this.durableState = this.frozenState;
+    this.txn.compactedSizes.forgetBefore(this.gc.collectedRevision);
   }
 
   private assertReadable(revision: Revision): void {

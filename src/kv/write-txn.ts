@@ -10,6 +10,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { Hash64 } from '../base/hash.js';
 import type { CommandResult, LeaseId, ResultWithCode, Revision } from './commands.js';
+import { CompactedSizes } from './compacted-sizes.js';
 import { entryDataBytes } from './data-size.js';
 import { isLargeValue } from './format-level.js';
 import type { Memtables } from './memtables.js';
@@ -25,7 +26,7 @@ const emptyBytes = new Uint8Array(0);
  * Bytes charged for a version in history, in addition to its key and value. Part of the format: replicas must
  * agree.
  */
-const versionOverheadBytes = 64;
+export const versionOverheadBytes = 64;
 
 /** A state machine has one instance and resets it for each command, so the hot path does not allocate. */
 export class WriteTxn {
@@ -45,6 +46,8 @@ export class WriteTxn {
   supersededBeforeNewestBytes = 0;
   /** How much the live keys and values have grown since this instance was created. Not replicated state. */
   growthBytes = 0;
+  /** The size of the compacted history. Not replicated state. */
+  readonly compactedSizes = new CompactedSizes();
   private readonly revisionTimes: RevisionTimeTable;
   private readonly leases: LeaseTable;
   private readonly revisionTimesFormatLevel: number;
@@ -77,9 +80,15 @@ export class WriteTxn {
   /** Irreversibly compacts history before `revision`, which must not exceed the current revision. */
   compact(revision: Revision, keepsChanges: boolean): void {
     this.prunedRevision = Math.max(this.prunedRevision, keepsChanges ? revision - 1 : revision);
+    this.recordCompactedSize();
     if (revision <= this.compactedRevision) return;
     this.compactedRevision = revision;
     this.revisionTimes.compact(revision);
+  }
+
+  /** Called after the state is loaded, and before a compaction drops the revision timestamps. */
+  recordCompactedSize(): void {
+    this.compactedSizes.record(this.prunedRevision, this.revisionTimes, this);
   }
 
   /** Raises the current revision to `revision` without writing a key. */

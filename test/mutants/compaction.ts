@@ -54,8 +54,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: gc,
-        find: '  if (deleted) slice.tombstonePositions.push({ revision, sub });',
-        replace: '  slice.tombstonePositions.push({ revision, sub });',
+        find: '    if (deleted) batch.tombstonePositions.push(version);',
+        replace: '    batch.tombstonePositions.push(version);',
       },
     ],
   },
@@ -96,8 +96,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    if (!this.host.mayCollectGarbage()) return;\n',
-        replace: '',
+        find: 'if (this.pins.isPinned || !this.mayCollectGarbage)',
+        replace: 'if (this.pins.isPinned)',
       },
     ],
   },
@@ -126,8 +126,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: gc,
-        find: 'const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, pendingDeletions.throughRevision);',
-        replace: 'const startedThroughRevision = pendingDeletions.throughRevision;',
+        find: 'const startedThroughRevision = Math.max(this.storedProgress.startedThroughRevision, slice.throughRevision);',
+        replace: 'const startedThroughRevision = slice.throughRevision;',
       },
     ],
   },

@@ -27,7 +27,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    this.context.store.writeBatch(operations, (error) => {\n',
+        find: '    this.writeBatch(operations, (error) => {\n',
         replace:
           '    const { store } = this.context;\n' +
           '    const all = [...operations];\n' +
@@ -44,7 +44,7 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    this.context.store.writeBatch(operations, (error) => {\n',
+        find: '    this.writeBatch(operations, (error) => {\n',
         replace:
           '    const { store } = this.context;\n' +
           '    const all = [...operations];\n' +
@@ -196,9 +196,9 @@ export const diskMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/replica/store-writer.ts',
-        find: '    this.beginWrite();\n    this.context.store',
+        find: '    this.beginWrite();\n    this.writeBatch(operations',
         replace:
-          '    this.beginWrite();\n    this.context.stateMachine.memtables.markFlushed();\n    this.context.store',
+          '    this.beginWrite();\n    this.context.stateMachine.memtables.markFlushed();\n    this.writeBatch(operations',
       },
       {
         file: 'kv/state-machine.ts',

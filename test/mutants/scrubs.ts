@@ -68,8 +68,8 @@ export const scrubMutants: readonly Mutant[] = [
     'history is deleted while the store frees the space of earlier deletions',
     [
       'server/replica/store-writer.ts',
-      'if (store.delaysDeletions?.() === true && !this.pins.hasViewRequests) return;',
-      '',
+      "&& !this.pins.hasViewRequests ? 'reclaiming' : undefined;",
+      '&& !this.pins.hasViewRequests ? undefined : undefined;',
     ],
     ['test/server/store-writer.test.ts', 'stays, and flushes continue'],
   ),
@@ -106,7 +106,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC15',
     'reclaiming uses up the time that deletions get between two views',
-    ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests)', '=== true)'],
+    ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests ?', '=== true ?'],
     ['test/server/store-writer.test.ts', 'is removed before a waiting view is captured'],
   ),
   mutant(

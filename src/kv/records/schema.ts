@@ -126,7 +126,7 @@ export function computePrunedRevision({ compactedRevision, keepsCompactedChanges
 
 /**
  * The progress of garbage collection in a store. Tombstones and versions superseded through revision `doneThroughRevision`
- * are gone. Those superseded after `doneThroughRevision` and through `startedThroughRevision` are either all gone or all present.
+ * are gone. Those superseded after `doneThroughRevision` and through `startedThroughRevision` may be gone or present.
  */
 export interface GcProgress {
   readonly startedThroughRevision: Revision;

@@ -8,8 +8,8 @@
 
 import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
-import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
-import type { StoreView } from '../../kv/store.js';
+import type { DoneCallback, Millis, NodeEnv, TimerHandle } from '../../base/env.js';
+import type { StoreOperation, StoreView } from '../../kv/store.js';
 import type { LogIndex } from '../../raft/types.js';
 import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
 import type { ReplicaContext } from './context.js';
@@ -37,7 +37,12 @@ export interface StoreWriterHost {
   onProgress(): void;
   /** Whether compacted history may be removed from the store now. */
   mayCollectGarbage(): boolean;
+  /** Whether writes are about to wait for the removal, so that batches must not yield to other work. Default false. */
+  isGcUrgent?(): boolean;
 }
+
+/** What keeps the removal of compacted history from proceeding: an open view, or the reclaiming of space. */
+export type GcObstacle = 'view' | 'reclaiming';
 
 export class StoreWriter {
   private readonly context: StoreWriterContext;
@@ -71,6 +76,18 @@ export class StoreWriter {
   get mustPauseApplying(): boolean {
     const { stateMachine, config } = this.context;
     return this.isWriting && stateMachine.activeMemtableBytes > flushBacklogFactor * config.store.groupBytesMax;
+  }
+
+  /** `undefined` if nothing keeps the removal from proceeding. */
+  get gcObstacle(): GcObstacle | undefined {
+    if (this.pins.isPinned || !this.mayCollectGarbage) return 'view';
+    // A waiting view will block GC, so GC must use the rest of its priority window now.
+    return this.context.store.delaysDeletions?.() === true && !this.pins.hasViewRequests ? 'reclaiming' : undefined;
+  }
+
+  /** A slice that has begun must end, because views wait for that. */
+  private get mayCollectGarbage(): boolean {
+    return this.context.stateMachine.gc.isMidSlice || this.host.mayCollectGarbage();
   }
 
   /**
@@ -133,13 +150,10 @@ export class StoreWriter {
 
   /** Starts the work that is due between flushes: capturing a view, or removing compacted history. */
   runMaintenance(): void {
-    const { env, stateMachine, store } = this.context;
+    const { env, stateMachine } = this.context;
     if (!this.isWriting) this.tryStartMaintenance();
     if (this.isStopping || this.gcTimer !== undefined || !stateMachine.gc.isCollectionDue) return;
-    if (this.pins.isPinned) return;
-    if (!this.host.mayCollectGarbage()) return;
-    // A waiting view will block GC, so GC must use the rest of its priority window now.
-    if (store.delaysDeletions?.() === true && !this.pins.hasViewRequests) return;
+    if (this.gcObstacle !== undefined) return;
     this.gcStartedMs = env.clock.nowMs();
     this.isPreparingGcBatch = true;
     stateMachine.gc.readSlice((error) => {
@@ -159,6 +173,8 @@ export class StoreWriter {
   }
 
   private get hasGcPriority(): boolean {
+    // Two views with the same stored progress must have the same history (snapshots/outgoing.ts).
+    if (this.context.stateMachine.gc.isMidSlice) return true;
     const isWithinPriority = this.context.env.clock.nowMs() < this.gcPriorityUntilMs;
     return isWithinPriority && !this.pins.isPinned && this.isGcPending && this.host.mayCollectGarbage();
   }
@@ -208,7 +224,7 @@ export class StoreWriter {
       return;
     }
     this.beginWrite();
-    this.context.store.writeBatch(operations, (error) => {
+    this.writeBatch(operations, (error) => {
       this.isWriting = false;
       if (this.isHalted) return;
       if (error !== undefined) {
@@ -221,10 +237,10 @@ export class StoreWriter {
   }
 
   private writeGcBatch(): void {
-    const { store, stateMachine, env } = this.context;
+    const { stateMachine, env } = this.context;
     this.isGcBatchReady = false;
     this.beginWrite();
-    store.writeBatch(stateMachine.gc.takeDeletions(), (error) => {
+    this.writeBatch(stateMachine.gc.takeDeletions(), (error) => {
       this.isWriting = false;
       if (this.isHalted) return;
       if (error !== undefined) {
@@ -244,6 +260,11 @@ export class StoreWriter {
       }
       this.onBatchWritten();
     });
+  }
+
+  /** A flush is urgent too, because the next GC batch waits for it. */
+  private writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback): void {
+    this.context.store.writeBatch(operations, done, this.host.isGcUrgent?.() === true);
   }
 
   /** Starts the next piece of work after a batch has finished. */

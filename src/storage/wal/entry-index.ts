@@ -17,6 +17,8 @@ export interface EntryLocation {
   readonly offset: number;
   /** Payload bytes plus 64 bytes per entry, from this mark to the next, including truncated entries. */
   entryBytes: number;
+  /** The sum of `entryBytes` of all earlier marks, including those that were dropped. */
+  readonly precedingBytes: number;
 }
 
 /** A new mark is set when an entry begins this many bytes after the last one. */
@@ -72,7 +74,8 @@ export class WalIndex {
     if (lastRun?.term !== term) this.knownTermRuns.push({ firstIndex: index, term });
     let mark = this.sparseEntryLocations.at(-1);
     if (this.mustRecordNextLocation || mark === undefined || offset - mark.offset >= locationSpacingBytes) {
-      mark = { index, segmentNumber, offset, entryBytes: 0 };
+      const precedingBytes = mark === undefined ? 0 : mark.precedingBytes + mark.entryBytes;
+      mark = { index, segmentNumber, offset, entryBytes: 0, precedingBytes };
       this.sparseEntryLocations.push(mark);
       this.mustRecordNextLocation = false;
     }
@@ -147,6 +150,19 @@ export class WalIndex {
   /** The last mark at or below an index. */
   findNearestLocation(index: LogIndex): EntryLocation | undefined {
     return this.sparseEntryLocations[lastAtOrBelow(this.sparseEntryLocations, index, (mark) => mark.index)];
+  }
+
+  /**
+   * The size of the entries through `index`, from an arbitrary origin, so only differences have a meaning. The entries
+   * between two marks count as equally large.
+   */
+  bytesThrough(index: LogIndex): number {
+    const marks = this.sparseEntryLocations;
+    const at = lastAtOrBelow(marks, index, (mark) => mark.index);
+    const mark = marks[at];
+    if (mark === undefined) return marks[0]?.precedingBytes ?? 0;
+    const entryCount = (marks[at + 1]?.index ?? this.lastIndex + 1) - mark.index;
+    return mark.precedingBytes + mark.entryBytes * Math.min(1, (index + 1 - mark.index) / entryCount);
   }
 
   /**

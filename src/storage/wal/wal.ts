@@ -167,6 +167,11 @@ export class Wal {
     return this.writer.logBytes;
   }
 
+  /** About the size of the entries after `afterIndex` and through `throughIndex`, as far as they are written. */
+  entryBytesBetween(afterIndex: LogIndex, throughIndex: LogIndex): number {
+    return Math.max(0, Math.round(this.walIndex.bytesThrough(throughIndex) - this.walIndex.bytesThrough(afterIndex)));
+  }
+
   /**
    * Whether writes that grow the log must be rejected, because it is at its quota or the disk has no space
    * for new segments.
