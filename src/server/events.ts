@@ -207,6 +207,12 @@ type SlownessEvent =
   /** One sync has been under way for longer than `raft.diskHungMs`. */
   | { readonly kind: 'diskHung'; readonly forMs: Millis }
   | { readonly kind: 'diskQuick' }
+  /** The leader slows down writers for its own or a majority's deletion of history, or for a majority's applying. */
+  | { readonly kind: 'writesHeldBack'; readonly cause: 'gc' | 'apply' }
+  /** This follower accepts no more entries until it has applied some. */
+  | { readonly kind: 'applyBacklogFull'; readonly unappliedBytes: number }
+  /** The compacted history that waits for deletion has grown for several minutes. */
+  | { readonly kind: 'gcDebtGrowing'; readonly cause: 'backup' | 'snapshot' | 'store'; readonly debtBytes: number }
   /** A call to the log, a store or the data directory has not finished after `raft.diskHungMs`. */
   | { readonly kind: 'storageCallHung'; readonly call: string; readonly forMs: Millis }
   /** A call has finished after more than `raft.diskHungMs`. */

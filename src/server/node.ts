@@ -47,6 +47,7 @@ import { PeerDialer } from './peers/dialing.js';
 import { FirstReadiness } from './peers/first-readiness.js';
 import { Peers } from './peers/peers.js';
 import { Relay } from './relay/relay.js';
+import type { PacingStats } from './replica/pacing/pacing.js';
 import type { ReadinessCallback } from './replica/readiness.js';
 import type { Replica } from './replica/replica.js';
 import { StorageCalls } from './resources/storage-calls.js';
@@ -337,6 +338,11 @@ export class ServerNode {
   /** The age of the oldest committed entry that this node has not applied. */
   get applyLagMs(): number {
     return this.replica?.availability.applyLagMs ?? 0;
+  }
+
+  /** `undefined` until the node is a running member. */
+  get pacingStats(): PacingStats | undefined {
+    return this.replica?.pacing.stats;
   }
 
   get memoryStats(): MemoryStats {
@@ -746,6 +752,7 @@ export class ServerNode {
       onStoreProbe: (peer, frame) => this.receiveStoreProbe(peer, frame),
       onPriority: (peer, frame) => this.services?.preferredLeader.receive(peer, frame),
       onSpaceReport: (peer, report) => this.replica?.historyDropper.receive(peer, report),
+      onWriteLimit: (peer, frame) => this.replica?.pacing.gate.receive(peer, frame),
       onRelayFrame: (peer, frame) => this.relay.receive(peer, frame),
       onLinkLost: (peer) => {
         this.relay.onLinkLost(peer);

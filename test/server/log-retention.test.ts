@@ -18,6 +18,8 @@ interface Facts {
    */
   readonly lastContactMs: number;
   readonly pinned: number | undefined;
+  readonly quotaBytes?: number;
+  readonly isSpaceScarce?: boolean;
 }
 
 const quiet: Facts = {
@@ -55,6 +57,7 @@ function cut(change: Partial<Facts>): { index: number | undefined; kept: number 
     config: {
       snapshot: { logEntriesMax: 100, logBytesMax: 1_000 },
       raft: { electionTimeoutMsMax: 1_000 },
+      wal: { quotaBytes: facts.quotaBytes ?? 1_000_000 },
     },
     raft: {
       baseIndex: facts.base,
@@ -72,7 +75,7 @@ function cut(change: Partial<Facts>): { index: number | undefined; kept: number 
     stateMachine: { durableAppliedIndex: facts.durable },
     loop: { truncatePrefix: (through) => (index = through) },
   };
-  new LogRetention(context, { pinnedIndex: facts.pinned }).check();
+  new LogRetention(context, { pinnedIndex: facts.pinned }).check(facts.isSpaceScarce);
   return { index, kept };
 }
 
@@ -147,6 +150,19 @@ describe('running snapshots hold back truncation', () => {
 
   test('until their pin is released', () => {
     expect(cut({ last: 1_150, durable: 1_150, pinned: undefined }).index).toBe(1_100);
+  });
+});
+
+describe('neither a follower nor a snapshot holds back truncation', () => {
+  const held = { bytes: 1_600, sealed: 1_040, pinned: 1_020, matches: [1_001] };
+
+  test('above three quarters of the quota', () => {
+    expect(cut({ ...held, quotaBytes: 2_200 }).index).toBe(1_001);
+    expect(cut({ ...held, quotaBytes: 2_000 }).index).toBe(1_040);
+  });
+
+  test('on a disk that will soon be nearly full', () => {
+    expect(cut({ ...held, isSpaceScarce: true }).index).toBe(1_040);
   });
 });
 

@@ -136,6 +136,7 @@ export class Bench {
       onStoreProbe: nothing,
       onPriority: nothing,
       onSpaceReport: nothing,
+      onWriteLimit: nothing,
       scheduleFlush: nothing,
     });
   }

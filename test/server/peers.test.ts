@@ -537,3 +537,13 @@ test('a member sends the details of its condition only to a member that accepts 
   bench.peers.flush();
   expect([bench.take(1), bench.take(2)]).toEqual([[detailed], [condition]]);
 });
+
+test('a member sends its write limits only to a member that accepts them', () => {
+  const bench = new Bench();
+  const limits = { kind: 'writeLimit', historyBytesPerSecond: 1_000, logBytesPerSecond: undefined } as const;
+  bench.dial(1);
+  bench.dial(2, memberSide('n3'), { acceptsWriteLimits: undefined });
+  for (const peer of ['n2', 'n3']) bench.peers.sendWriteLimit(peer, limits);
+  bench.peers.flush();
+  expect([bench.take(1), bench.take(2)]).toEqual([[limits], []]);
+});

@@ -260,6 +260,11 @@ export const peerFrameOf = {
     isEnabled: fc.boolean(),
     address: fc.constantFrom(undefined, ':2379', 'etcd-1.example:2379'),
   }),
+  writeLimit: fc.record({
+    kind: fc.constant('writeLimit' as const),
+    historyBytesPerSecond: fc.option(uint, { nil: undefined }),
+    logBytesPerSecond: fc.option(uint, { nil: undefined }),
+  }),
   spaceReport: fc.record({
     kind: fc.constant('spaceReport' as const),
     neededBytes: uint,

@@ -199,6 +199,7 @@ describe('a hello', () => {
         acceptsSnapshotProgress: true,
         acceptsConditionDetails: true,
         inspects: true,
+        acceptsWriteLimits: true,
       },
       client: {},
       server: { earlierIds: ['c0'], relays: true, probesVoters: true, inspects: true },

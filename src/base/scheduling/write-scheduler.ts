@@ -140,10 +140,14 @@ export class WriteScheduler<Item> {
     this.lastStarted = write;
   }
 
-  /** Called when the owner has sent all that it can. The last write of each batch is timed. */
-  endBatch(nowMs: Millis): void {
+  /**
+   * Called when the owner has sent all that it can. The last write of each batch is timed. `isHeldBack` means that the
+   * owner has left writes queued although the window has space, which counts as a backlog too.
+   */
+  endBatch(nowMs: Millis, isHeldBack = false): void {
     const { lastStarted, windowCost, windowCostMin } = this;
-    this.hasBacklog = this.hasQueuedWrites && windowCost >= windowCostMin;
+    this.hasBacklog = this.hasQueuedWrites && (isHeldBack || windowCost >= windowCostMin);
+    if (isHeldBack) this.noteResponse(nowMs);
     if (lastStarted === undefined) return;
     this.lastStarted = undefined;
     const cost = this.renewalCostInFlight + this.leaseCostInFlight + this.ordinaryCostInFlight;

@@ -38,6 +38,11 @@ export interface ProposalsOptions {
   readonly principalFormatLevel: number;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly waits: WriteWaits;
+  /** Holds back ordinary writes while background work is behind. Without it, only the window limits them. */
+  readonly gate?: {
+    readonly isLimited: boolean;
+    admit(sizeBytes: number, cost: number, nowMs: Millis): boolean;
+  };
   /** Responds with `OVERLOADED` to a write that was not proposed. */
   refuse(write: PendingWrite, message: string): void;
   onCommitted?(index: LogIndex): void;
@@ -119,15 +124,18 @@ export class Proposals {
     return true;
   }
 
-  /** Packs the writes that the window admits into entries for `formatLevel`. The rest stays queued. */
+  /** Packs the writes that the window and the gate admit into entries for `formatLevel`. The rest stays queued. */
   takeBatches(formatLevel: number, stamp: () => EntryTimes): ProposalBatch[] {
     const { scheduler } = this;
-    const { clock, principalFormatLevel, waits } = this.options;
+    const { clock, principalFormatLevel, waits, gate } = this.options;
     const nowMs = clock.nowMs();
     const isOverloaded = scheduler.isOverloaded(nowMs);
     const started: ScheduledWrite<PendingWrite>[] = [];
     const taken: PendingWrite[] = [];
+    // Writers that are slowed down on purpose are not reported as an overload.
+    const isReported = isOverloaded && gate?.isLimited !== true;
     let bytes = 0;
+    let isHeldBack = false;
     for (let next = scheduler.peek(); next !== undefined; next = scheduler.peek()) {
       if (isOverloaded && this.shouldShed(next.item, nowMs)) {
         this.refuse(next, tooLateMessage);
@@ -136,13 +144,15 @@ export class Proposals {
       const write = formatLevel >= principalFormatLevel ? withPrincipal(next.item) : next.item;
       bytes += loggedBytes(write);
       if (taken.length > 0 && bytes > proposalBytesMax) break;
+      isHeldBack = !next.isLease && gate?.admit(write.encodedCommand.length, next.cost, nowMs) === false;
+      if (isHeldBack) break;
       scheduler.start(next);
       started.push(next);
       taken.push(write);
-      if (isOverloaded) waits.recordInOverload(nowMs - write.arrivedMs, next.cost, next.user, write.caller, nowMs);
+      if (isReported) waits.recordInOverload(nowMs - write.arrivedMs, next.cost, next.user, write.caller, nowMs);
       else waits.record(nowMs - write.arrivedMs);
     }
-    scheduler.endBatch(nowMs);
+    scheduler.endBatch(nowMs, isHeldBack);
     return packEntries(taken, formatLevel, stamp).map(({ payload, times, writes }) => ({
       payload,
       times,

@@ -60,6 +60,7 @@ export class RequestService {
       principalFormatLevel: formatSupport.commandLevels.principal,
       clock,
       waits: this.writeWaits,
+      gate: replica.writeGate,
       refuse: (write, message) => this.requests.failRejected(write, { code: 'OVERLOADED', message, outcome: 'none' }),
       onCommitted: (index) => this.slowRequests?.onCommitted(index),
     });

@@ -53,7 +53,10 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState, wallMs: nu
 
 function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState, tableWarnings: readonly string[]): string {
   const replica = state.kind === 'running' ? state.replica : undefined;
-  const own = replica === undefined ? [] : [replica.healthMonitor.warnings, ...replica.availability.warnings];
+  const own =
+    replica === undefined
+      ? []
+      : [replica.healthMonitor.warnings, ...replica.availability.warnings, ...replica.pacing.warnings];
   const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? []), ...tableWarnings].filter(
     (warning) => warning !== '',
   );

@@ -6,6 +6,7 @@ import { describeProgress } from '../../base/progress-meter.js';
 import { raftSettings } from '../../raft/config.js';
 import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
 import { describeLeasedKeys } from '../backup/restore-summary.js';
+import { explanationByDebtCause } from '../replica/pacing/pacing.js';
 import { explanationByReason, formatTime } from '../resources/history-dropper.js';
 import { removalReasons } from '../snapshots/stats.js';
 
@@ -370,6 +371,22 @@ const logMessages = {
       return `writes wait for ${meanWaitMs} ms on average in the ${queue}'s queue; the busiest callers are ${busiest.join(', ')}`;
     },
     rateLimitKey: ({ queue }) => queue,
+  },
+  writesHeldBack: {
+    level: 'info',
+    text: ({ cause }) =>
+      cause === 'gc'
+        ? 'slowing down the busiest writers, because they add history faster than it can be deleted'
+        : 'slowing down the busiest writers, because a majority of the voters cannot apply entries as fast',
+  },
+  applyBacklogFull: {
+    level: 'warn',
+    text: () =>
+      'this node applies entries more slowly than they are written, and accepts no more until it has caught up a little: check its disk and CPU',
+  },
+  gcDebtGrowing: {
+    level: 'warn',
+    text: ({ cause }) => `compacted history keeps growing, because ${explanationByDebtCause[cause]}`,
   },
   slowRead: {
     level: 'warn',

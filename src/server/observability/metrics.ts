@@ -15,6 +15,7 @@ import type { Scrubber } from '../scrub/scrubber.js';
 import { FollowerLag, sampleIntervalMs } from '../replica/follower-lag.js';
 import type { CertificateReloader } from '../tls/cert-reloader.js';
 import { reportedUsersMax, type ClientExpiries } from '../tls/client-expiries.js';
+import { pacingMetrics } from './pacing-metrics.js';
 import { usageMetrics, type UsageMetricSource } from './usage-metrics.js';
 
 /** The objects that metrics are read from. */
@@ -450,6 +451,7 @@ export const metrics: Readonly<Record<MetricName, Metric>> = {
     read: ({ node }) => usageRatio(node.stateMachine?.leaseUsage),
   },
   ...usageMetrics,
+  ...pacingMetrics,
   kvorum_clients: {
     type: 'gauge',
     help: 'Open client connections.',

@@ -56,6 +56,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     acceptsSnapshotProgress: true,
     acceptsConditionDetails: true,
     inspects: true,
+    acceptsWriteLimits: true,
   };
 }
 

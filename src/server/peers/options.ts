@@ -14,6 +14,7 @@ import type {
   SpaceReport,
   StateHashFrame,
   StoreProbeFrame,
+  WriteLimitFrame,
 } from '../../wire/peers/frames.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import type { SnapshotFrame } from '../../wire/snapshots/frames.js';
@@ -74,6 +75,7 @@ export interface PeersOptions {
   onStoreProbe(peer: NodeId, frame: StoreProbeFrame): void;
   onPriority(peer: NodeId, frame: PriorityFrame): void;
   onSpaceReport(peer: NodeId, report: SpaceReport): void;
+  onWriteLimit(peer: NodeId, frame: WriteLimitFrame): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
   onRelayFrame(peer: NodeId, frame: RelayFrame): void;
   /** An authenticated link to or from the peer has closed, so frames may have been lost. */

@@ -35,6 +35,7 @@ import {
   type SpaceReport,
   type StoreProbeFrame,
   type StateHashFrame,
+  type WriteLimitFrame,
 } from '../../wire/peers/frames.js';
 import type { HandshakeContext } from '../../wire/peers/auth-transcript.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
@@ -90,6 +91,7 @@ type QueuedFrame =
   | EtcdEndpointFrame
   | ConditionFrame
   | SpaceReport
+  | WriteLimitFrame
   | PingFrame
   | PriorityFrame
   | StoreProbeFrame;
@@ -262,6 +264,11 @@ export class Peers implements RelayLinks {
     const isDecodable = acceptsDetails || frame.kind !== 'condition';
     const sent = isDecodable ? frame : { ...frame, disconnectedPeers: undefined, slowSyncMs: undefined };
     if (this.exchangesConditions(peer)) this.enqueueFrame(peer, sent);
+  }
+
+  /** Queues a follower's limits, like `sendCondition`. */
+  sendWriteLimit(peer: NodeId, frame: WriteLimitFrame): void {
+    if (this.outboundByPeer.get(peer)?.handshake?.acceptor.acceptsWriteLimits === true) this.enqueueFrame(peer, frame);
   }
 
   /** The round trip to the peer; `undefined` while it is not connected. */
@@ -676,6 +683,9 @@ export class Peers implements RelayLinks {
         return;
       case 'spaceReport':
         this.options.onSpaceReport(peer, frame);
+        return;
+      case 'writeLimit':
+        this.options.onWriteLimit(peer, frame);
         return;
       case 'priority':
         this.options.onPriority(peer, frame);

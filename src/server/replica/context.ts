@@ -43,6 +43,7 @@ export interface ReplicaDependencies {
     | 'isCatchingUp'
     | 'exchangesConditions'
     | 'sendCondition'
+    | 'sendWriteLimit'
     | 'sendPings'
     | 'roundTripMs'
   >;

@@ -34,6 +34,7 @@ import { assertIndexOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaderLeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
+import { Pacing } from './pacing/pacing.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
 import { firstBarrierRequestId, firstRepairRequestId } from '../../wire/peers/read-index-ids.js';
@@ -65,6 +66,7 @@ export class Replica implements RaftOutputHandler {
   readonly healthMonitor: HealthMonitor;
   readonly availability: Availability;
   readonly historyDropper: HistoryDropper;
+  readonly pacing: Pacing;
   private readonly context: ReplicaContext;
   private readonly loop: RaftLoop;
   private readonly applier: Applier;
@@ -118,15 +120,8 @@ export class Replica implements RaftOutputHandler {
     this.historyDropper = new HistoryDropper(context);
     this.freeSpace = this.createFreeSpaceGuard();
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
-    this.writer = new StoreWriter(context, {
-      mayFreezeMemtable: () => !this.applier.isMidEntry,
-      onProgress: () => {
-        this.applier.resume();
-        this.availability.onStoreProgress();
-        this.services.onStoreWritten();
-      },
-      mayCollectGarbage: () => !this.sender.delaysHistoryGc,
-    });
+    this.writer = this.createStoreWriter();
+    this.pacing = this.createPacing();
     const firstReadId = randomUint32(env.entropy) * 65_536;
     this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
     this.availability = new Availability(
@@ -174,6 +169,8 @@ export class Replica implements RaftOutputHandler {
   receive(message: Message): void {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
+    // To the leader, the message is lost. Probes are ignored too, so that it sends no more until there is space.
+    if (mayAppend && this.pacing.refusesEntries()) return;
     if (mayAppend) checkPayloads(message, this.context.formatSupport);
     if (message.kind === 'heartbeat' && this.rollbackDetector.provesRollback(message, this.raft)) {
       this.context.fail(rollbackError(message, this.raft.lastIndex));
@@ -305,6 +302,7 @@ export class Replica implements RaftOutputHandler {
     assert(term >= before.term, () => `the term went back from ${before.term} to ${term}`);
     this.availability.onLeadershipChanged(isLeader);
     if (isLeader) this.clusterClock.startLeading();
+    if (isLeader) this.pacing.update();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
       this.expiryProposer.onLeadershipEnded();
@@ -343,6 +341,7 @@ export class Replica implements RaftOutputHandler {
       clusterClock,
       readBarrier,
       writer,
+      writeGate: this.pacing.gate,
       freeSpace,
       quota,
       firstReadIndexRequestId,
@@ -364,14 +363,38 @@ export class Replica implements RaftOutputHandler {
     });
   }
 
+  private createStoreWriter(): StoreWriter {
+    return new StoreWriter(this.context, {
+      mayFreezeMemtable: () => !this.applier.isMidEntry,
+      onProgress: () => {
+        this.pacing.update();
+        this.applier.resume();
+        this.availability.onStoreProgress();
+        this.services.onStoreWritten();
+      },
+      mayCollectGarbage: () => !this.sender.delaysHistoryGc,
+      isGcUrgent: () => this.pacing.isGcUrgent,
+    });
+  }
+
+  private createPacing(): Pacing {
+    return new Pacing(this.context, {
+      gcObstacle: () => this.writer.gcObstacle,
+      isSendingSnapshot: () => this.sender.pinsHistory,
+      isResponding: (voter) => this.availability.assess()(voter).isResponding,
+      resumeApplying: () => this.applier.resume(),
+    });
+  }
+
   private createApplier(): Applier {
     return new Applier(this.context, {
       proposedEntries: this.services.proposedEntries,
-      isStoreBehind: () => this.writer.mustPauseApplying,
+      isStoreBehind: () => this.writer.mustPauseApplying || this.pacing.mustPauseApplying,
       onEntryApplied: (index, term, results) => {
         this.services.onEntryApplied(index, term, results);
         const { configuration, clusterTimeMs } = this.context.stateMachine;
         this.historyRetention.onEntryApplied(clusterTimeMs);
+        this.pacing.onEntryApplied();
         if (configuration?.index === index) this.onMembersApplied(configuration);
       },
       onSliceApplied: (index) => {
@@ -385,6 +408,7 @@ export class Replica implements RaftOutputHandler {
         this.services.onRaftNotifiedOfApply();
         this.hashComparison.onIndexApplied(index);
         this.expiryProposer.onIndexApplied(index);
+        if (this.logRetention.isNearQuota) this.logRetention.check(this.freeSpace.isSpaceScarce);
       },
     });
   }
@@ -516,13 +540,14 @@ export class Replica implements RaftOutputHandler {
     this.voterTiming.update();
     this.availability.tick();
     this.freeSpace.check();
-    if (this.raft.role === 'leader' && this.freeSpace.tryBeginLeaderTransfer()) this.transferOnLowDisk();
+    if (this.raft.role === 'leader' && this.freeSpace.isDiskLow) this.transferOnLowDisk();
     this.quota.check();
     this.historyDropper.tick();
     this.expiryProposer.proposeIfDue();
-    this.writer.checkPins(this.freeSpace.isDiskLow);
+    this.writer.checkPins(this.freeSpace.mustReleaseHistory(this.sender.pinsHistory ? this.pacing.debtBytes : 0));
     this.writer.runMaintenance();
-    this.logRetention.check();
+    this.pacing.tick();
+    this.logRetention.check(this.freeSpace.isSpaceScarce);
     this.repairCatchUp?.tick();
     this.readBarrier.retryIfUnanswered();
     this.hashComparison.tick();
@@ -547,9 +572,10 @@ export class Replica implements RaftOutputHandler {
 
   /** Transfers leadership because the disk is nearly full and another member may have space. */
   private transferOnLowDisk(): void {
-    if (!this.hasOtherVoters) return;
+    const to = this.availability.findVoterWithSpace();
+    if (!this.hasOtherVoters || !this.freeSpace.tryBeginLeaderTransfer(to !== undefined)) return;
     this.context.env.report({ kind: 'handsOverForRoom' });
-    this.loop.step({ kind: 'transferLeadership' });
+    this.loop.step(to === undefined ? { kind: 'transferLeadership' } : { kind: 'transferLeadership', to });
   }
 
   private haltProtocol(): void {
@@ -561,6 +587,7 @@ export class Replica implements RaftOutputHandler {
     this.services.halt();
     this.expiryProposer.halt();
     this.quota.halt();
+    this.pacing.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);
   }

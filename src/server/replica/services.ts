@@ -13,6 +13,7 @@ import type { StoreQuota } from '../resources/store-quota.js';
 import type { ProposedEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
+import type { WriteGate } from './pacing/write-gate.js';
 import type { ReadBarrier } from './read-barrier.js';
 import type { StoreWriter } from './store-writer.js';
 
@@ -26,6 +27,7 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
+  readonly writeGate: Pick<WriteGate, 'admit' | 'isLimited'>;
   readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */

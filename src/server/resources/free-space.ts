@@ -21,9 +21,11 @@ const checkIntervalMs: Millis = 500;
 const quotaSlackFraction = 0.1;
 /** History is dropped until the free space is this multiple of the low-disk threshold. */
 const wantedSpaceFactor = 1.5;
-/** The backoff between leadership transfer attempts, which become rare if all disks are full. */
+/** The backoff between leadership transfer attempts. */
 const transferIntervalMsMin = 1_000;
 const transferIntervalMsMax = 300_000;
+/** The backoff restarts after this long without an attempt. Space that returns for a moment does not restart it. */
+const transferMemoryMs = 2 * transferIntervalMsMax;
 /**
  * The WAL keeps spare segments only while the free space, not counting the spares, is at least this multiple
  * of the low-disk threshold. The spares are therefore deleted well before the store or a snapshot needs the
@@ -43,7 +45,7 @@ export class FreeSpaceGuard {
   private readonly wal: WalSpace;
   private readonly config: WalConfig;
   private readonly lowDisk: LowDiskMonitor;
-  private nextLeaderTransferMs: Millis = 0;
+  private lastTransferMs: Millis = -Infinity;
   private transferAttemptCount = 0;
 
   /** `onMeasured` is called after each check, with the space that this node lacks, or `undefined`. */
@@ -78,6 +80,20 @@ export class FreeSpaceGuard {
     return this.lowDisk.isLow;
   }
 
+  /** Whether the disk will soon be nearly full, so that nothing should be kept for a slow peer. */
+  get isSpaceScarce(): boolean {
+    return this.lowDisk.freeBytes < spareSpaceFactor * this.lowDisk.thresholdBytes;
+  }
+
+  /**
+   * Whether the views that keep compacted history must expire. `snapshotDebtBytes` is what a snapshot keeps. It gives
+   * way before the leader rejects writes, once it holds as much space as is left until then.
+   */
+  mustReleaseHistory(snapshotDebtBytes: number): boolean {
+    const { isLow, freeBytes, thresholdBytes } = this.lowDisk;
+    return isLow || (this.isSpaceScarce && snapshotDebtBytes > freeBytes - thresholdBytes);
+  }
+
   /** Free disk space at the last check, including spare WAL segments; `Infinity` before the first check. */
   get freeBytes(): number {
     return this.lowDisk.freeBytes;
@@ -97,13 +113,19 @@ export class FreeSpaceGuard {
 
   /**
    * Whether the leader should attempt a leadership transfer now. Returning true counts as an attempt and
-   * doubles the interval to the next one.
+   * doubles the interval to the next one. Without a voter that has space, a transfer can help only a leader that
+   * rejects even deletes, so it is rare.
    */
-  tryBeginLeaderTransfer(): boolean {
+  tryBeginLeaderTransfer(hasVoterWithSpace = true): boolean {
+    if (!this.lowDisk.isLow || (!hasVoterWithSpace && this.hasLogSpaceForDeletes())) return false;
     const nowMs = this.env.clock.nowMs();
-    if (!this.lowDisk.isLow || nowMs < this.nextLeaderTransferMs) return false;
-    const intervalMs = exponentialBackoffMs(this.transferAttemptCount++, transferIntervalMsMin, transferIntervalMsMax);
-    this.nextLeaderTransferMs = nowMs + intervalMs;
+    const elapsedMs = nowMs - this.lastTransferMs;
+    if (elapsedMs >= transferMemoryMs) this.transferAttemptCount = 0;
+    const doublings = Math.max(0, this.transferAttemptCount - 1);
+    const intervalMs = exponentialBackoffMs(doublings, transferIntervalMsMin, transferIntervalMsMax);
+    if (elapsedMs < (hasVoterWithSpace ? intervalMs : transferIntervalMsMax)) return false;
+    this.lastTransferMs = nowMs;
+    this.transferAttemptCount++;
     return true;
   }
 
@@ -130,7 +152,6 @@ export class FreeSpaceGuard {
   }
 
   private onLowDiskChanged(isLow: boolean): void {
-    this.transferAttemptCount = 0;
     const { freeBytes } = this.lowDisk;
     this.env.report({ kind: isLow ? 'diskNearlyFull' : 'diskHasRoom', freeBytes });
   }

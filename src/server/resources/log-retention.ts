@@ -1,6 +1,6 @@
 // Compacts the Raft log to about half of its limits when it exceeds one of them. Only entries that are
 // durable in the store are removed. Followers and snapshot transfers can delay compaction, but only up to a
-// bound, so a slow peer cannot make the log grow without limit.
+// bound, and not while space is scarce, so a slow peer cannot make the leader reject writes.
 
 import type { NodeEnv } from '../../base/env.js';
 import type { NodeConfig } from '../config/node-config.js';
@@ -15,6 +15,7 @@ export interface LogRetentionContext {
   readonly config: {
     readonly snapshot: Pick<NodeConfig['snapshot'], 'logEntriesMax' | 'logBytesMax'>;
     readonly raft: Pick<NodeConfig['raft'], 'electionTimeoutMsMax'>;
+    readonly wal: Pick<NodeConfig['wal'], 'quotaBytes'>;
   };
   readonly raft: Pick<Raft, 'baseIndex' | 'lastIndex' | 'appliedIndex' | 'progress'>;
   readonly wal: Pick<Wal, 'logBytes' | 'truncatableIndex'>;
@@ -33,6 +34,8 @@ export interface SnapshotPins {
 /** The log may grow to these multiples of its limits for live followers and for snapshot transfers. */
 const followerRetentionFactor = 2;
 const snapshotRetentionFactor = 4;
+/** Above this share of its quota, the log is kept for no peer. */
+const peerQuotaShare = 0.75;
 
 /**
  * The number of segments kept for reuse: those that one compaction by size frees, plus one in case it runs
@@ -51,10 +54,16 @@ export class LogRetention {
     this.pins = pins;
   }
 
+  /** Whether `check` must not wait for the next heartbeat. */
+  get isNearQuota(): boolean {
+    const { wal, config } = this.context;
+    return wal.logBytes > peerQuotaShare * config.wal.quotaBytes;
+  }
+
   /**
    * Compacts the log if it is over its limits. Cheap enough to call whenever the log or the store advances.
    */
-  check(): void {
+  check(isSpaceScarce = false): void {
     const { config, raft, wal, stateMachine, loop } = this.context;
     const { logEntriesMax, logBytesMax } = config.snapshot;
     const { baseIndex, lastIndex } = raft;
@@ -67,7 +76,8 @@ export class LogRetention {
       index = Math.max(index, wal.truncatableIndex(Math.floor(logBytesMax / 2)) ?? baseIndex);
     }
     index = Math.min(index, stateMachine.durableAppliedIndex, raft.appliedIndex);
-    const excess = Math.max(entries / logEntriesMax, bytes / logBytesMax);
+    const mustShrink = this.isNearQuota || (isSpaceScarce && bytes > logBytesMax);
+    const excess = mustShrink ? Infinity : Math.max(entries / logEntriesMax, bytes / logBytesMax);
     if (excess <= followerRetentionFactor) index = Math.min(index, ...this.liveMatchIndexes());
     if (excess <= snapshotRetentionFactor) index = Math.min(index, this.pins.pinnedIndex ?? index);
     if (index > baseIndex) loop.truncatePrefix(index);

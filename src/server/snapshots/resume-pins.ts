@@ -33,6 +33,10 @@ export class ResumePins {
     this.options = options;
   }
 
+  get hasPins(): boolean {
+    return [...this.pinByPeer.values()].some(({ view }) => view.hasEnded !== true);
+  }
+
   /** Takes over the view, and closes any earlier one of the peer. */
   add(peer: NodeId, transfer: InterruptedTransfer): void {
     this.release(peer);

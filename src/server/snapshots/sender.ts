@@ -129,6 +129,11 @@ export class SnapshotSender {
     return this.transfers.size > 0 && this.options.clock.nowMs() - this.busySinceMs < gcDelayMsMax;
   }
 
+  /** Whether a running or interrupted snapshot keeps compacted history. */
+  get pinsHistory(): boolean {
+    return this.transfers.size > 0 || this.resumePins.hasPins;
+  }
+
   /** Starts or queues a snapshot for the peer, unless it already has one. `onEnded` follows. */
   start(peer: NodeId): void {
     if (this.transfers.has(peer) || this.waitingPeers.has(peer) || this.backoffTimers.has(peer)) return;

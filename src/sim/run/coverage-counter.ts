@@ -76,6 +76,7 @@ export class CoverageCounter {
       case 'relayResponses':
       case 'etcdEndpoint':
       case 'spaceReport':
+      case 'writeLimit':
       case 'ping':
       case 'priority':
       case 'stateHash':

@@ -62,6 +62,8 @@ const peerHelloFrame = defineHelloFrame(
     acceptsConditionDetails: optional(boolean),
     /** The sender accepts relayed `inspect` requests. */
     inspects: optional(boolean),
+    /** The sender accepts `writeLimit` frames. */
+    acceptsWriteLimits: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;
@@ -181,6 +183,18 @@ const spaceReportFrame = defineFrame(44, 'spaceReport', {
 export type SpaceReport = FrameValue<typeof spaceReportFrame>;
 
 /**
+ * The rates of writes that a follower can sustain (server/replica/pacing/pacing.ts). It sends them to its leader once
+ * per heartbeat while it has a limit, and once when that ends, if the leader's hello has `acceptsWriteLimits`.
+ */
+const writeLimitFrame = defineFrame(54, 'writeLimit', {
+  /** The limit on new versions; `undefined` if its garbage collector keeps up. */
+  historyBytesPerSecond: optional(count),
+  /** The limit on new entries; `undefined` if it applies them in time. */
+  logBytesPerSecond: optional(count),
+});
+export type WriteLimitFrame = FrameValue<typeof writeLimitFrame>;
+
+/**
  * Measures the round trip between two members (server/peers/round-trip-meter.ts). The receiver of a request sends it
  * back as a response. It is sent only to a member whose hello has `exchangesConditions`.
  */
@@ -234,6 +248,7 @@ export type PeerFrame =
   | StateHashFrame
   | ConditionFrame
   | SpaceReport
+  | WriteLimitFrame
   | PingFrame
   | PriorityFrame
   | StoreProbeFrame
@@ -253,6 +268,7 @@ export const peerFrames = {
   stateHash: stateHashFrame,
   condition: conditionFrame,
   spaceReport: spaceReportFrame,
+  writeLimit: writeLimitFrame,
   ping: pingFrame,
   priority: priorityFrame,
   storeProbe: storeProbeFrame,

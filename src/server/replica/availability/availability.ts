@@ -26,6 +26,9 @@ export interface MemberAvailability {
   readonly isShortOfSpace: boolean;
 }
 
+/** Volumes that fill together also regain a little space together, so a successor must have had space for this long. */
+const lastingSpaceMs: Millis = 30_000;
+
 const notResponding: MemberAvailability = {
   isResponding: false,
   fault: undefined,
@@ -93,6 +96,19 @@ export class Availability {
     const { stallMs, slowSyncMs = 0 } = this.reports.conditionOf(peer, nowMs);
     const ownMs = Math.max(this.local.assess(nowMs).stallMs, this.local.slowestSyncMs(nowMs));
     return Math.max(stallMs, slowSyncMs) > worseStallFactor * ownMs;
+  }
+
+  /** The most up-to-date available voter that can take over from a leader whose disk is nearly full. */
+  findVoterWithSpace(): NodeId | undefined {
+    const { env, raft } = this.context;
+    const nowMs = env.clock.nowMs();
+    const availabilityOf = this.assess(nowMs);
+    const isFit = ({ peer }: PeerProgress): boolean =>
+      raft.configuration.voters.includes(peer) &&
+      availabilityOf(peer).isAvailable &&
+      this.reports.msSinceShortage(peer, nowMs) >= lastingSpaceMs;
+    const fit = raft.progress().filter(isFit);
+    return fit.sort((a, b) => b.appliedIndex - a.appliedIndex || b.matchIndex - a.matchIndex)[0]?.peer;
   }
 
   /** For the status: this member's fault and, on the leader, those of its followers and their missing links. */

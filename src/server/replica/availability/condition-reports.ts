@@ -20,9 +20,10 @@ export interface StallHistory {
 
 export class ConditionReports {
   private readonly context: AvailabilityContext;
-  /** Only members can send reports, which bounds both tables. */
+  /** Only members can send reports, which bounds these tables. */
   private readonly reportsByPeer = new Map<NodeId, { readonly condition: MemberCondition; readonly atMs: Millis }>();
   private readonly stallsByPeer = new Map<NodeId, StallHistory>();
+  private readonly shortOfSpaceAtMsByPeer = new Map<NodeId, Millis>();
   private lastSent = { condition: healthy, atMs: -Infinity };
 
   constructor(context: AvailabilityContext) {
@@ -41,6 +42,7 @@ export class ConditionReports {
   receive(peer: NodeId, condition: MemberCondition): void {
     const nowMs = this.context.env.clock.nowMs();
     this.reportsByPeer.set(peer, { condition, atMs: nowMs });
+    if (condition.isShortOfSpace) this.shortOfSpaceAtMsByPeer.set(peer, nowMs);
     if (condition.stallMs === 0) return;
     const longestMs = Math.max(condition.stallMs, this.stallsOf(peer, nowMs)?.longestMs ?? 0);
     this.stallsByPeer.set(peer, { longestMs, lastSeenMs: nowMs });
@@ -57,10 +59,16 @@ export class ConditionReports {
     return stalls === undefined || nowMs - stalls.lastSeenMs > stallMemoryMs ? undefined : stalls;
   }
 
+  /** How long ago the peer last reported a shortage of space; `Infinity` if it never did. */
+  msSinceShortage(peer: NodeId, nowMs: Millis): Millis {
+    return nowMs - (this.shortOfSpaceAtMsByPeer.get(peer) ?? -Infinity);
+  }
+
   /** Forgets the nodes that are no longer members. */
   retainOnly(memberIds: readonly NodeId[]): void {
     forgetFormerMembers(this.reportsByPeer, memberIds);
     forgetFormerMembers(this.stallsByPeer, memberIds);
+    forgetFormerMembers(this.shortOfSpaceAtMsByPeer, memberIds);
   }
 }
 

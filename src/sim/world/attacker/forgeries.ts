@@ -134,6 +134,7 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
       message: fakeProof,
     },
     spaceReport: { kind: 'spaceReport', neededBytes: 1, wantedBytes: 1, compactedRevision: 0, isSettled: true },
+    writeLimit: { kind: 'writeLimit', historyBytesPerSecond: 1, logBytesPerSecond: 1 },
     ping: { kind: 'ping', pingId: 1, isResponse: false },
     etcdEndpoint: { kind: 'etcdEndpoint', isEnabled: true, address: 'forged:2379' },
     priority: { kind: 'priority', priority: 1_000, connectedVoterCount: 6, isManualTransfer: true },
