@@ -1,10 +1,12 @@
 // Applies the plan of a revert in conditional transactions. A transaction succeeds only if none of its keys has changed
 // since its state was read. Otherwise the states are read again, so a write of another client is never overwritten.
 
+import type { ByteString } from '../base/bytes.js';
 import { nextKey } from '../client/key-order.js';
 import { KvorumError } from '../client/index.js';
 import { kvLimits, type Compare, type Revision, type TransactionStep } from '../kv/commands.js';
-import type { Decision, PlannedKey } from './decision.js';
+import { growthBytesOf, type Decision, type PlannedKey, type RevertRules } from './decision.js';
+import type { PlanStorage } from './plan-file.js';
 import { concurrentKeysMax, type RevertStore } from './store.js';
 
 /** A missing key takes one of a transaction's 256 ranges. */
@@ -14,13 +16,29 @@ const batchBytesMax = 500_000;
 /** How often one batch may fail for a reason that can pass, such as an election. */
 const failuresMax = 10;
 
-export interface ApplyOptions {
-  /** The last revision of the period. */
-  readonly to: Revision;
+export interface ApplyOptions extends RevertRules {
   /** The revision at which the plan has read the keys' states. */
   readonly planRevision: Revision;
   /** Called once for each key. `mayHideDelete`: it was restored although a later delete would no longer be visible. */
   readonly onDecided: (decision: Decision, mayHideDelete: boolean) => Promise<void> | void;
+}
+
+export interface RevertWrites {
+  /** The revisions that the revert has written, in ascending order. */
+  readonly revisions: Revision[];
+  /** A response was lost, so the revert may have written other revisions too. */
+  hasUnknownOutcome: boolean;
+}
+
+type Plan = Pick<PlanStorage<PlannedKey>, 'read'>;
+
+interface Run {
+  readonly store: RevertStore;
+  readonly plan: Plan;
+  readonly options: ApplyOptions;
+  readonly writes: RevertWrites;
+  /** Whether a full store puts off restores, instead of ending the revert. It is undecided until the store is full. */
+  mayDefer: boolean | undefined;
 }
 
 interface Batch {
@@ -31,44 +49,95 @@ interface Batch {
   readonly hasHistoryGap: boolean;
 }
 
-export async function applyPlan(
-  store: RevertStore,
-  plan: AsyncIterable<PlannedKey> | Iterable<PlannedKey>,
-  options: ApplyOptions,
-): Promise<void> {
+/** Writes the keys in key order. On a full store, the restores that did not fit follow once the rest has made room. */
+export async function applyPlan(store: RevertStore, plan: Plan, options: ApplyOptions): Promise<RevertWrites> {
+  const writes = { revisions: [], hasUnknownOutcome: false };
+  const run: Run = { store, plan, options, writes, mayDefer: undefined };
+  /** For each batch, one bit for each of its keys that was put off. */
+  const deferredMasks: bigint[] = [];
+  for await (const keys of readBatches(plan)) {
+    const deferred = await applyBatch(run, keys);
+    deferredMasks.push(keys.reduce((mask, { key }, at) => (deferred.has(key) ? mask | (1n << BigInt(at)) : mask), 0n));
+  }
+  if (run.mayDefer !== true) return writes;
+  run.mayDefer = false;
+  let batchCount = 0;
+  for await (const keys of readBatches(plan)) {
+    const mask = deferredMasks[batchCount++] ?? 0n;
+    const deferred = keys.filter((_, at) => ((mask >> BigInt(at)) & 1n) === 1n);
+    if (deferred.length > 0) await applyBatch(run, deferred);
+  }
+  return writes;
+}
+
+async function* readBatches(plan: Plan): AsyncGenerator<PlannedKey[], void> {
   let [keys, bytes]: [PlannedKey[], number] = [[], 0];
-  for await (const planned of plan) {
+  for await (const planned of plan.read()) {
     // A key stands twice in its compare, and once in its step.
     const keyBytes = 3 * planned.key.length + (planned.old?.value.length ?? 0);
     if (keys.length === batchKeysMax || (keys.length > 0 && bytes + keyBytes > batchBytesMax)) {
-      await applyBatch(store, keys, options);
+      yield keys;
       [keys, bytes] = [[], 0];
     }
     keys.push(planned);
     bytes += keyBytes;
   }
-  if (keys.length > 0) await applyBatch(store, keys, options);
+  if (keys.length > 0) yield keys;
 }
 
-async function applyBatch(store: RevertStore, keys: readonly PlannedKey[], options: ApplyOptions): Promise<void> {
+/** Returns the keys whose restores were put off. */
+async function applyBatch(run: Run, keys: readonly PlannedKey[]): Promise<Set<ByteString>> {
+  const { store, options } = run;
   let batch: Batch = { keys, revision: options.planRevision, hasHistoryGap: false };
-  let decisions: Decision[] | undefined;
+  let decisions: readonly Decision[] | undefined;
   for (let attempt = 0, failures = 0; decisions === undefined; attempt++) {
     try {
       if (attempt > 0) batch = await readAgain(store, batch.keys, options);
-      const decided = await store.decideAll(batch.keys, options.to);
+      const decided = await store.decideAll(batch.keys, options);
       // A lease that seems to be an ordinary one may be a TTL that has run out since the plan.
       if (attempt === 0 && decided.some(({ outcome }) => outcome === 'leased')) continue;
-      if (await commit(store, decided, batch.revision)) decisions = decided;
+      decisions = await commitWhatFits(run, decided, batch.revision);
     } catch (error) {
       failures++;
       if (!mayPass(error) || failures === failuresMax || store.signal?.aborted === true) throw error;
     }
   }
+  const deferred = new Set(keys.map(({ key }) => key));
   for (const decision of decisions) {
     const isBlind = batch.hasHistoryGap && decision.planned.state.revision === 0;
+    deferred.delete(decision.planned.key);
     await options.onDecided(decision, isBlind && decision.outcome === 'restore');
   }
+  return deferred;
+}
+
+/** Returns the decisions that were carried out, or `undefined` if one of the keys has changed after `since`. */
+async function commitWhatFits(
+  run: Run,
+  decisions: readonly Decision[],
+  since: Revision,
+): Promise<readonly Decision[] | undefined> {
+  try {
+    return (await commit(run, decisions, since)) ? decisions : undefined;
+  } catch (error) {
+    if (!KvorumError.is(error, 'NO_SPACE')) throw error;
+    // If the restores can never fit, the deletes must wait too, or a moved record would be missing from both places.
+    run.mayDefer ??= await doesRestFit(run, decisions);
+    if (!run.mayDefer) throw error;
+    const shrinking = decisions.filter((decision) => growthBytesOf(decision) <= 0);
+    return (await commit(run, shrinking, since)) ? shrinking : undefined;
+  }
+}
+
+/** Whether the data will be within the store quota once `current` and the batches after it have been written. */
+async function doesRestFit({ store, plan, options }: Run, current: readonly Decision[]): Promise<boolean> {
+  const sumGrowth = (decisions: readonly Decision[]): number =>
+    decisions.reduce((sum, decision) => sum + growthBytesOf(decision), 0);
+  const lastKey = current.at(-1)?.planned.key ?? '';
+  let growthBytes = sumGrowth(current);
+  for await (const keys of readBatches(plan))
+    if ((keys[0]?.key ?? '') > lastKey) growthBytes += sumGrowth(await store.decideAll(keys, options));
+  return growthBytes <= ((await store.readQuotaRoomBytes()) ?? -Infinity);
 }
 
 /** After an unknown outcome, the next read finds the keys in their target state or writes them again. */
@@ -81,10 +150,11 @@ async function readAgain(store: RevertStore, keys: readonly PlannedKey[], option
   const revision = await store.currentRevision(firstKey);
   const readKey = async (planned: PlannedKey): Promise<PlannedKey> => {
     // The latest state is always readable. If it is newer than `revision`, the key is not written.
-    const state = await store.readState(planned.key, planned.old, 0);
-    // A compaction must not make the revert forget a later delete that it has already seen.
+    const state = await store.readState(planned, 0);
+    // A compaction must not make the revert forget a later write that it has already seen.
     const isForgotten = state.revision === 0 && planned.state.revision > options.to;
-    return { ...planned, state: isForgotten ? { ...state, revision: planned.state.revision } : state };
+    const putRevision = Math.max(state.putRevision, planned.state.putRevision);
+    return { ...planned, state: { ...state, putRevision, revision: (isForgotten ? planned.state : state).revision } };
   };
   const current: PlannedKey[] = [];
   for (let at = 0; at < keys.length; at += concurrentKeysMax)
@@ -99,7 +169,7 @@ async function readAgain(store: RevertStore, keys: readonly PlannedKey[], option
 }
 
 /** Returns false if one of the keys has changed after `since`. */
-async function commit(store: RevertStore, decisions: readonly Decision[], since: Revision): Promise<boolean> {
+async function commit({ store, writes }: Run, decisions: readonly Decision[], since: Revision): Promise<boolean> {
   const compare: Compare[] = [];
   const success: TransactionStep[] = [];
   for (const { planned, write } of decisions) {
@@ -112,8 +182,15 @@ async function commit(store: RevertStore, decisions: readonly Decision[], since:
     else success.push({ kind: 'put', key, value: write.value, ...expiryOf(write.ttlMs) });
   }
   if (success.length === 0) return true;
-  const { path } = await store.calls.commit({ kind: 'transaction', compare, success, failure: [] });
-  return path.charCodeAt(0) === 1;
+  try {
+    const { path, revision } = await store.calls.commit({ kind: 'transaction', compare, success, failure: [] });
+    const isCommitted = path.charCodeAt(0) === 1;
+    if (isCommitted) writes.revisions.push(revision);
+    return isCommitted;
+  } catch (error) {
+    if (KvorumError.is(error) && error.outcome === 'unknown') writes.hasUnknownOutcome = true;
+    throw error;
+  }
 }
 
 /** The key gets a new lease, because the old one may belong to another user. */

@@ -1,5 +1,5 @@
-// Holds the plan of a revert on disk, with the values that it restores. Once the plan is complete, the revert needs
-// no history.
+// Holds the plan of a revert or an untrim on disk, with the values that it restores. Once the plan is complete, the
+// command needs no history.
 
 import { randomUUID } from 'node:crypto';
 import { open, unlink, type FileHandle } from 'node:fs/promises';
@@ -7,17 +7,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { KvorumError } from '../client/index.js';
-import type { PlannedKey } from './decision.js';
 
-export interface PlanStorage {
-  append(keys: readonly PlannedKey[]): Promise<void>;
-  read(): AsyncIterable<PlannedKey> | Iterable<PlannedKey>;
+export interface PlanStorage<Item> {
+  /** One call must have ended before the next begins. */
+  append(items: readonly Item[]): Promise<void>;
+  read(): AsyncIterable<Item> | Iterable<Item>;
 }
 
 const lengthBytes = 4;
 
 /** A sequence of blocks, each preceded by its length. */
-export class PlanFile implements PlanStorage {
+export class PlanFile<Item> implements PlanStorage<Item> {
   readonly #file: FileHandle;
   #sizeBytes = 0;
 
@@ -26,25 +26,25 @@ export class PlanFile implements PlanStorage {
   }
 
   /** The file loses its name at once, so that no values remain on the disk even after `kill -9`. */
-  static async create(): Promise<PlanFile> {
+  static async create<Item>(): Promise<PlanFile<Item>> {
     const path = join(tmpdir(), `kvorum-revert-${randomUUID()}`);
     const file = await open(path, 'ax+', 0o600).catch(throwDiskError);
     await unlink(path).catch(throwDiskError);
     return new PlanFile(file);
   }
 
-  async append(keys: readonly PlannedKey[]): Promise<void> {
-    const block = serialize(keys);
+  async append(items: readonly Item[]): Promise<void> {
+    const block = serialize(items);
     const length = Buffer.alloc(lengthBytes);
     length.writeUInt32BE(block.length);
     await this.#file.appendFile(Buffer.concat([length, block])).catch(throwDiskError);
     this.#sizeBytes += lengthBytes + block.length;
   }
 
-  async *read(): AsyncGenerator<PlannedKey, void> {
+  async *read(): AsyncGenerator<Item, void> {
     for (let position = 0; position < this.#sizeBytes;) {
       const blockBytes = (await this.#readBytes(position, lengthBytes)).readUInt32BE();
-      yield* deserialize(await this.#readBytes(position + lengthBytes, blockBytes)) as PlannedKey[];
+      yield* deserialize(await this.#readBytes(position + lengthBytes, blockBytes)) as Item[];
       position += lengthBytes + blockBytes;
     }
   }

@@ -24,6 +24,11 @@ export interface KeyDifference {
   readonly records: readonly KeyRecord[];
 }
 
+/** A key that the period changed, and then brought back to its old version at this revision. */
+export interface ChangedBack {
+  readonly changedBackAt: Revision;
+}
+
 /** Returns disjoint spans in key order, which cover the prefixes except for `kvorum/`. */
 export function spansOfPrefixes(prefixes: readonly ByteString[]): KeySpan[] {
   const sorted = [...new Set(prefixes)].sort();
@@ -58,8 +63,8 @@ export async function* findDifferences(
   spans: readonly KeySpan[],
   period: Period,
   planRevision: Revision,
-): AsyncGenerator<KeyDifference[], void> {
-  const readAll = async (keys: readonly ChangedKey[]): Promise<KeyDifference[]> => {
+): AsyncGenerator<(KeyDifference | ChangedBack)[], void> {
+  const readAll = async (keys: readonly ChangedKey[]): Promise<(KeyDifference | ChangedBack)[]> => {
     const found = await Promise.all(keys.map((changed) => readDifference(store, changed, period, planRevision)));
     return found.filter((difference) => difference !== undefined);
   };
@@ -104,20 +109,24 @@ async function* listKeys(
   return undefined;
 }
 
-/** Returns `undefined` for a key that ended the period as it began it. */
+/** Returns `undefined` for a key that the period only wrote again with its old value. */
 async function readDifference(
   store: RevertStore,
   { key, existedAtStart, existedAtEnd }: ChangedKey,
   { from, to }: Period,
   planRevision: Revision,
-): Promise<KeyDifference | undefined> {
+): Promise<KeyDifference | ChangedBack | undefined> {
   const before = existedAtStart ? (await store.calls.get(key, from)).record : undefined;
   const after = existedAtEnd ? (await store.calls.get(key, to)).record : undefined;
-  if (before && after && before.leaseId === after.leaseId && isSameBytes(before.value, after.value)) return undefined;
+  if (before && after && before.leaseId === after.leaseId && isSameBytes(before.value, after.value)) {
+    const isRewritten = before.createRevision === after.createRevision && after.version === before.version + 1;
+    return isRewritten ? undefined : { changedBackAt: after.modRevision };
+  }
   const old = before && { value: before.value, leaseId: before.leaseId };
-  const state = await store.readState(key, old, planRevision);
+  const gainedLease = old !== undefined && after !== undefined && after.leaseId !== 0 && after.leaseId !== old.leaseId;
+  const change = { key, old, existedAtEnd, gainedLease };
   return {
-    planned: { key, old, existedAtEnd, state },
+    planned: { ...change, state: await store.readState(change, planRevision) },
     records: [before, after].filter((record) => record !== undefined),
   };
 }

@@ -3,8 +3,8 @@
 import { fromByteString, type ByteString } from '../base/bytes.js';
 import type { KitResource } from '../kit/overview/discovery.js';
 import { KeyOwners } from '../kit/overview/key-owner.js';
-import type { KeySpan, Revision } from '../kv/commands.js';
-import type { Decision, Outcome, Period } from './decision.js';
+import type { KeySpan, LeaseId, Revision } from '../kv/commands.js';
+import type { Decision, Outcome, Period, PlannedKey, RevertRules } from './decision.js';
 import type { PlanStorage } from './plan-file.js';
 import { findDifferences } from './plan.js';
 import type { RevertStore } from './store.js';
@@ -12,29 +12,56 @@ import type { RevertStore } from './store.js';
 const examplesMax = 5;
 const kitResourcesMax = 20;
 
-/** Counts the keys by outcome, and keeps the first few of each. */
+/** An outcome, or `expired` for a `changedLater` key that may have expired. */
+export type Group = Outcome | 'expired';
+
+export function groupOf({ outcome, mayHaveExpired }: Decision): Group {
+  return outcome === 'changedLater' && mayHaveExpired === true ? 'expired' : outcome;
+}
+
+/** Sums up the decisions of a plan or of a revert, and keeps the first few keys of each group. */
 export class Tally {
   readonly counts: Record<Outcome, number> = { ...zeroCounts };
-  readonly examples = new Map<Outcome, ByteString[]>();
+  readonly examples = new Map<Group, ByteString[]>();
+  /** The keys that may have expired, by whether they are restored. */
+  readonly expired = { missing: 0, restored: 0 };
+  /** The keys that something else has already reverted, and the first revision that did so. */
+  readonly revertedEarlier = { count: 0, firstRevision: Infinity };
+  /** The leases of the TTLs that are restored. The cluster's limit on leases bounds them. */
+  readonly restoredLeases = new Set<LeaseId>();
   total = 0;
 
-  add({ outcome, planned }: Decision): void {
+  add(decision: Decision): void {
+    const { outcome, planned, mayHaveExpired } = decision;
     this.total++;
     this.counts[outcome]++;
-    if (this.counts[outcome] <= examplesMax)
-      this.examples.set(outcome, [...(this.examples.get(outcome) ?? []), planned.key]);
+    if (mayHaveExpired === true) this.expired[outcome === 'restore' ? 'restored' : 'missing']++;
+    const leaseId = planned.old?.leaseId ?? 0;
+    if (outcome === 'restore' && leaseId !== 0) this.restoredLeases.add(leaseId);
+    const examples = this.examples.get(groupOf(decision)) ?? [];
+    if (examples.length < examplesMax) this.examples.set(groupOf(decision), [...examples, planned.key]);
+  }
+
+  addRevertedEarlier(revision: Revision): void {
+    this.revertedEarlier.count++;
+    this.revertedEarlier.firstRevision = Math.min(this.revertedEarlier.firstRevision, revision);
+  }
+
+  countOf(group: Group): number {
+    if (group === 'expired') return this.expired.missing;
+    return this.counts[group] - (group === 'changedLater' ? this.expired.missing : 0);
   }
 }
 
-const zeroCounts = { restore: 0, delete: 0, done: 0, changedLater: 0, leased: 0, notRestored: 0 };
+const zeroCounts = { restore: 0, delete: 0, done: 0, changedLater: 0, leased: 0, notRestored: 0, ttlEnded: 0 };
 
-export interface PrepareOptions {
+export interface PrepareOptions extends Omit<RevertRules, 'to'> {
   readonly spans: readonly KeySpan[];
   readonly period: Period;
   /** A revision at or after the end of the period, at which the keys' current states are read. */
   readonly planRevision: Revision;
   /** Absent if the plan is only shown. */
-  readonly storage?: PlanStorage | undefined;
+  readonly storage?: PlanStorage<PlannedKey> | undefined;
   readonly tally: Tally;
 }
 
@@ -43,9 +70,19 @@ export async function prepareRevert(store: RevertStore, options: PrepareOptions)
   const { spans, period, planRevision, storage, tally } = options;
   const owners = new KeyOwners(store.client, [period.from, period.to, planRevision]);
   const resourceByPrefix = new Map<string, KitResource>();
-  for await (const differences of findDifferences(store, spans, period, planRevision)) {
+  for await (const found of findDifferences(store, spans, period, planRevision)) {
+    for (const one of found) if ('changedBackAt' in one) tally.addRevertedEarlier(one.changedBackAt);
+    const differences = found.filter((one) => 'planned' in one);
     const keys = differences.map(({ planned }) => planned);
-    for (const decision of await store.decideAll(keys, period.to)) tally.add(decision);
+    for (const decision of await store.decideAll(keys, { ...options, to: period.to })) {
+      const {
+        outcome,
+        planned: { state },
+      } = decision;
+      tally.add(decision);
+      const isInTargetState = outcome === 'done' || (outcome === 'notRestored' && !state.exists);
+      if (isInTargetState && state.revision > period.to) tally.addRevertedEarlier(state.revision);
+    }
     await storage?.append(keys);
     const entries = differences
       .flatMap(({ records }) => records)

@@ -2,9 +2,9 @@
 
 import type { ByteString } from '../base/bytes.js';
 import { historyCalls, type HistoryCalls } from '../client/history/history.js';
-import type { KvorumClient } from '../client/index.js';
+import { KvorumError, type KvorumClient } from '../client/index.js';
 import type { LeaseId, Revision } from '../kv/commands.js';
-import { decide, toKeyState, type Decision, type KeyState, type OldVersion, type PlannedKey } from './decision.js';
+import { decide, toKeyState, type Decision, type KeyState, type PlannedKey, type RevertRules } from './decision.js';
 
 /** The number of keys that are read at once. With the largest values, they hold about 100 MB for each version. */
 export const concurrentKeysMax = 64;
@@ -34,18 +34,37 @@ export class RevertStore {
   }
 
   /** Unlike a get, the key's history also shows a delete. */
-  async readState(key: ByteString, old: OldVersion | undefined, revision: Revision): Promise<KeyState> {
-    const { changes } = await this.calls.keyHistory(key, revision, 1);
-    return toKeyState(changes[0], old);
+  async readState({ key, old, gainedLease }: Omit<PlannedKey, 'state'>, revision: Revision): Promise<KeyState> {
+    const [newest] = (await this.calls.keyHistory(key, revision, 1)).changes;
+    const state = toKeyState(newest, old);
+    if (!gainedLease || newest?.deleted !== true) return state;
+    const before = await this.calls.keyHistory(key, newest.modRevision - 1, 1).catch(ignoreCompacted);
+    return { ...state, putRevision: before?.changes[0]?.modRevision ?? 0 };
   }
 
   /** Reads the time that the keys' TTLs have left now, and decides on each key. */
-  async decideAll(keys: readonly PlannedKey[], to: Revision): Promise<Decision[]> {
+  async decideAll(keys: readonly PlannedKey[], rules: RevertRules): Promise<Decision[]> {
     const keyByLease = new Map<LeaseId, ByteString>();
     for (const { key, old, state } of keys) keyByLease.set(old?.leaseId ?? 0, key).set(state.leaseId, key);
     keyByLease.delete(0);
     const leases = await this.calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
     const remainingMsByLease = new Map(leases.map(({ leaseId, remainingMs }) => [leaseId, remainingMs]));
-    return keys.map((planned) => decide(planned, to, remainingMsByLease));
+    return keys.map((planned) => decide(planned, rules, remainingMsByLease));
   }
+
+  /** The bytes left below the store quota, which may be negative. It is `undefined` if deletes cannot make room. */
+  async readQuotaRoomBytes(): Promise<number | undefined> {
+    const { leader, nodes } = await this.client.status({ signal: this.signal });
+    const report = nodes.find(({ id, reachable }) => id === leader && reachable);
+    if (report === undefined) throw new KvorumError('UNAVAILABLE', 'the store is full, and its leader is unreachable');
+    if (report.quota === undefined) return undefined;
+    const roomBytes = report.quota.quotaBytes - report.quota.dataBytes;
+    // Below the quota, the shortage is one of disk space, which a delete does not free.
+    return roomBytes > 0 && report.spaceShortage !== undefined ? undefined : roomBytes;
+  }
+}
+
+export function ignoreCompacted(error: unknown): undefined {
+  if (!KvorumError.is(error, 'COMPACTED')) throw error;
+  return undefined;
 }

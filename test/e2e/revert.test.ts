@@ -1,5 +1,6 @@
 // `kvorum revert` and the hints of `kvorum undo`, against a real node.
 
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -51,6 +52,62 @@ test('revert shows its plan, applies it with the printed command, and prints how
   expect(JSON.parse(back.stdout)).toMatchObject({ applied: true, counts: { restore: 1, delete: 1 }, unverified: 0 });
   expect([back.code, await textOf('r/1'), await textOf('r/2')]).toEqual([0, undefined, 'bad']);
   expect(readdirSync(planDirectory).filter((name) => name.startsWith('kvorum-revert'))).toEqual([]);
+});
+
+test('the printed command keeps a key whose TTL has ended since the plan, and works in a shell', async () => {
+  const prefix = "-it's $HOME `a`\n\\/";
+  const { revision } = await kv.put(`${prefix}1`, 'old', { ttlMs: 600_000 });
+  const leaseId = (await kv.get(`${prefix}1`))?.leaseId ?? expect.unreachable();
+  await kv.batch([
+    { put: `${prefix}1`, value: 'bad' },
+    { put: `${prefix}2`, value: 'bad' },
+  ]);
+  const options = { environment: node.environment };
+  const runInShell = (text: string) => {
+    const words = execFileSync('sh', ['-c', `printf '%s\\0' ${suggestedCommand(text)}`], { encoding: 'utf8' });
+    return runCommand(words.split('\0').slice(0, -1), options);
+  };
+  const plan = await runCommand(['revert', '--prefix', prefix, '--from', String(revision)], options);
+  expect((await kvorum(`lease revoke ${leaseId}`)).code).toBe(0);
+
+  const applied = await runInShell(plan.stdout);
+  expect(applied).toMatchObject({ code: 18, stdout: expect.stringContaining('its old TTL has ended since the plan') });
+  expect([await textOf(`${prefix}1`), await textOf(`${prefix}2`)]).toEqual(['bad', undefined]);
+  expect((await runInShell(applied.stdout)).stdout).toMatch(/1 +to restore/);
+
+  const plain = await runInShell(plan.stdout.replace(/ --planned-ttls \S+/, ''));
+  expect([plain.code, await textOf(`${prefix}1`)]).toEqual([0, undefined]);
+  expect(plain.stderr).toMatch(/warning: the old lease or TTL of 1 key[^]*warning: 1 key had been reverted before/);
+});
+
+test('revert reports the keys that a mistaken TTL has removed, and restores them on request', async () => {
+  const { revision: from } = await kv.put('gone/1', 'old');
+  const { revision: to } = await kv.put('gone/1', 'old', { ttlMs: 600_000 });
+  await kv.delete('gone/1');
+  const line = `revert --prefix gone/ --from ${from} --to ${to}`;
+  const kept = await kvorum(`${line} --yes --json`);
+  expect([kept.code, kept.stderr]).toEqual([18, expect.stringContaining('add --restore-expired')]);
+  expect(kept.stdout).toContain('{"key":"gone/1","outcome":"changedLater","expiredOrDeleted":true}');
+  const restored = await kvorum(suggestedCommand((await kvorum(`${line} --restore-expired`)).stdout));
+  expect([restored.code, await textOf('gone/1')]).toEqual([0, 'old']);
+  expect(restored.stderr).toContain('history cannot tell an expiry from a delete');
+});
+
+test('a plan shows the times of its bounds in the local zone', async () => {
+  const { revision } = await kv.put('zone/1', 'v');
+  const args = ['revert', '--prefix', 'zone/', '--from', String(revision), '--to', '2999-01-31T12:00:00Z'];
+  const { stdout } = await runCommand(args, { environment: { ...node.environment, TZ: 'Asia/Kolkata' } });
+  expect(stdout).toMatch(/from about 2\S+\+05:30 to 2999-01-31T17:30:00.000\+05:30\n/);
+});
+
+test.for([
+  'revert --prefix r/ --from',
+  'log untrim r/ --from',
+  'revision-at',
+  'export - --from-backup missing.backup --time',
+])('%s warns of a time in the future', async (line) => {
+  const { stderr } = await kvorum(`${line} 2999-01-31T12:00:00Z`);
+  expect(stderr.match(/warning: 2999\S+ is in the future, probably because of a wrong time zone/g)).toHaveLength(1);
 });
 
 test('revert warns of a time before the first write, and offers no command for an empty plan', async () => {

@@ -44,6 +44,18 @@ export const revertMutants: readonly Mutant[] = [
     ],
   },
   {
+    id: 'RV6',
+    name: 'a revert deletes a key that its plan promised to restore',
+    test: { file: revert, name: 'keeps the keys whose TTL has ended since the plan that promised them' },
+    edits: [{ file: 'revert/decision.ts', find: 'promisedLeases?.has(old.leaseId) === true', replace: 'false' }],
+  },
+  {
+    id: 'RV7',
+    name: 'a revert on a full store deletes moved records that it cannot restore',
+    test: { file: revert, name: 'deletes nothing if the restores can never fit' },
+    edits: [{ file: 'revert/apply.ts', find: 'await doesRestFit(run, decisions)', replace: 'true' }],
+  },
+  {
     id: 'RV5',
     name: 'untrim restores a stream into a name that is in use again',
     test: {

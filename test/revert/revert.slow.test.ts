@@ -1,57 +1,20 @@
 // The plan and the writes of `kvorum revert`, in a simulated cluster. The command itself is in test/e2e/revert.test.ts.
 
 import { describe, expect, test } from 'vitest';
-import { Prng } from '../../src/base/prng.js';
-import { applyPlan } from '../../src/revert/apply.js';
-import type { Outcome, Period, PlannedKey } from '../../src/revert/decision.js';
-import { spansOfPrefixes } from '../../src/revert/plan.js';
-import { prepareRevert, Tally } from '../../src/revert/revert.js';
-import { RevertStore } from '../../src/revert/store.js';
 import { allowLargeValue } from '../../src/client/copied-value.js';
-import { KvorumError, type KvorumClient } from '../../src/client/index.js';
+import type { KvorumClient } from '../../src/client/index.js';
 import { log, once, service } from '../../src/kit/index.js';
+import { spansOfPrefixes } from '../../src/revert/plan.js';
+import { PromisedLeases } from '../../src/revert/promised-leases.js';
+import { RevertStore } from '../../src/revert/store.js';
+import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js';
+import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { accessWorld, readWrite } from '../access/world.js';
-import { iterations } from '../iterations.js';
 import { compactAll } from '../kit/faults.js';
 import { added, schemas } from '../kit/log-fixture.js';
-
-const revisionOf = async (kv: KvorumClient): Promise<number> => (await kv.getWithRevision('any')).revision;
-
-async function contents(kv: KvorumClient, prefix = 'a/'): Promise<Record<string, string>> {
-  return Object.fromEntries((await kv.range({ prefix }).all()).map((entry) => [entry.keyText, entry.text()]));
-}
-
-async function during(kv: KvorumClient, mistake: () => Promise<unknown>): Promise<Period> {
-  const from = await revisionOf(kv);
-  await mistake();
-  return { from, to: await revisionOf(kv) };
-}
-
-async function plan(kv: KvorumClient, period: Period, prefixes = ['a/']) {
-  const store = new RevertStore(kv);
-  const keys: PlannedKey[] = [];
-  const storage = { append: async (some: readonly PlannedKey[]) => void keys.push(...some), read: () => keys };
-  const spans = spansOfPrefixes(prefixes);
-  const planRevision = await store.currentRevision(spans[0]?.start ?? '');
-  const kit = await prepareRevert(store, { spans, period, planRevision, storage, tally: new Tally() });
-  const unverified = new Set<string>();
-  const apply = async (): Promise<Record<string, Outcome>> => {
-    const outcomes: Record<string, Outcome> = {};
-    await applyPlan(store, keys, {
-      to: period.to,
-      planRevision,
-      onDecided: ({ planned, outcome }, mayHideDelete) => {
-        outcomes[planned.key] = outcome;
-        if (mayHideDelete) unverified.add(planned.key);
-      },
-    });
-    return outcomes;
-  };
-  return { kit, apply, unverified };
-}
-
-const revert = async (...given: Parameters<typeof plan>) => (await plan(...given)).apply();
+import { setQuota } from '../server/set-quota.js';
+import { contents, during, plan, revert, revisionOf, wallTimeOf } from './fixture.js';
 
 async function withClient(run: (kv: KvorumClient, cluster: TestCluster) => Promise<void>): Promise<void> {
   await using cluster = await testCluster({ nodes: 1, seed: 1 });
@@ -203,79 +166,128 @@ describe('a revert', () => {
     }));
 });
 
-const seeds = Array.from({ length: iterations(60, 4) }, (_, at) => at + 1);
+describe('a revert of keys with a TTL', () => {
+  test('keeps the keys whose TTL has ended since the plan that promised them', () =>
+    withClient(async (kv, cluster) => {
+      await kv.put('a/ended', 'old', { ttlMs: 2_000 });
+      for (const key of ['a/deleted', 'a/promised']) await kv.put(key, 'old', { ttlMs: 60_000 });
+      const period = await during(kv, () =>
+        kv.batch([{ put: 'a/ended', value: 'bad' }, { put: 'a/promised', value: 'bad' }, { delete: 'a/deleted' }]),
+      );
+      await cluster.advance(10_000);
+      const promisedLeases = PromisedLeases.of((await plan(kv, period)).tally.restoredLeases);
+      await cluster.advance(70_000);
+      const outcomes = await revert(kv, period, ['a/'], { promisedLeases });
+      expect(outcomes).toEqual({ 'a/deleted': 'ttlEnded', 'a/ended': 'notRestored', 'a/promised': 'ttlEnded' });
+      expect(await contents(kv)).toEqual({ 'a/promised': 'bad' });
+      expect(await revert(kv, period)).toMatchObject({ 'a/promised': 'notRestored' });
+    }));
 
-test.for(seeds)('a revert under faults and concurrent writers matches its model (seed %i)', async (seed) => {
-  await using cluster = await testCluster({ nodes: 3, seed });
-  const random = new Prng(seed);
-  const kv = cluster.client({ name: 'writer', timeoutMs: 50_000 });
-  const reverter = cluster.client({ name: 'reverter', timeoutMs: 400 });
-  const keys = Array.from({ length: 900 }, (_, at) => `a/${at}`);
-  const scramble = (value: string) =>
-    kv.batch(
-      keys.filter(() => random.chance(0.6)).map((key) => (random.chance(0.6) ? { put: key, value } : { delete: key })),
-    );
-  await scramble('old');
-  const model = await contents(kv);
-  const period = await during(kv, () => scramble('bad').then(() => scramble('worse')));
+  test('encodes any number of promised leases in a short text, and rejects a mistyped one', () => {
+    const leaseIds = Array.from({ length: 5_000 }, (_, at) => 2 ** 50 + at);
+    const text = PromisedLeases.of(new Set(leaseIds)).toString();
+    expect([text.length, leaseIds.every((id) => PromisedLeases.parse(text)?.has(id))]).toEqual([520, true]);
+    const few = PromisedLeases.of(new Set(leaseIds.slice(0, 50)));
+    expect(leaseIds.filter((id) => few.has(id)).length).toBeLessThan(55);
+    for (const mistyped of ['', text.slice(0, -4), `A${text}`]) expect(PromisedLeases.parse(mistyped)).toBeUndefined();
+  });
 
-  // The last change that a writer makes to a key must be its final state, whenever the revert runs.
-  let [isReverting, count] = [true, 0];
-  const deletedLater = new Set<string>();
-  const write = async (own: readonly string[]): Promise<void> => {
-    while (isReverting && count < 400) {
-      const key = random.pick(own);
-      if (random.chance(0.7)) {
-        model[key] = `later ${count++}`;
-        deletedLater.delete(key);
-        await kv.put(key, model[key]);
-      }
-      if (random.chance(0.5) && (await kv.delete(key)).deleted > 0) {
-        delete model[key];
-        deletedLater.add(key);
-      }
-      await cluster.advance(random.integer(0, 40));
-    }
-  };
-  const writers = [0, 1].map((parity) => write(keys.filter((_, at) => at % 2 === parity)));
-  const injectFault = async (): Promise<void> => {
-    await cluster.advance(random.integer(0, 30));
-    const leader = await cluster.waitFor(() => cluster.leader);
-    const isCrash = random.chance(0.5);
-    if (isCrash) cluster.crash(leader);
-    else for (const node of cluster.nodes) cluster.cut(node, 'reverter');
-    await cluster.advance(random.integer(300, 2_000));
-    if (isCrash) cluster.restart(leader);
-    cluster.heal();
-  };
-
-  const unverified = new Set<string>();
-  for (let run = 0; isReverting; run++) {
-    const prepared = await plan(reverter, period).catch((error: unknown) => {
-      if (!KvorumError.is(error) || !error.retryable) throw error;
-    });
-    if (prepared === undefined) continue;
-    const isLast = run >= 2 && count > 20;
-    if (isLast && seed % 2 === 0) await compactAll(kv);
-    // The first run also meets a fault that outlasts its retries.
-    const faults = isLast ? undefined : run === 0 && seed % 3 === 0 ? cutOff(cluster, random) : injectFault();
-    const [result] = await Promise.allSettled([prepared.apply(), faults]);
-    if (result.status === 'rejected')
-      expect(result.reason).toMatchObject({ code: expect.stringMatching(/TIMEOUT|UNAVAIL/) });
-    for (const key of prepared.unverified) unverified.add(key);
-    isReverting = !isLast;
-  }
-  await Promise.all(writers);
-  const actual = await contents(kv);
-  for (const key of unverified) if (deletedLater.has(key)) delete actual[key];
-  expect(actual).toEqual(model);
-  expect(count).toBeGreaterThan(20);
-  cluster.check();
+  test.for(['before', 'after'])('restores on request the keys that a mistaken TTL removes %s its plan', (when) =>
+    withClient(async (kv, cluster) => {
+      const keys = ['a/expired', 'a/rewritten'];
+      for (const key of [...keys, 'a/deleted']) await kv.put(key, 'old');
+      const period = await during(kv, async () => {
+        for (const key of keys) await kv.put(key, 'old', { ttlMs: 5_000 });
+        await kv.put('a/deleted', 'bad');
+      });
+      const early = await plan(kv, period, ['a/'], { restoresExpired: true });
+      await kv.put('a/rewritten', 'later', { ttlMs: 5_000 });
+      await kv.delete('a/deleted');
+      await cluster.advance(10_000);
+      const { tally } = await plan(kv, period);
+      expect([tally.counts.changedLater, tally.examples.get('expired')]).toEqual([3, ['a/expired']]);
+      await (when === 'after' ? early.apply() : revert(kv, period, ['a/'], { restoresExpired: true }));
+      expect([await contents(kv), await kv.count({ prefix: 'a/' })]).toEqual([{ 'a/expired': 'old' }, 1]);
+    }),
+  );
 });
 
-async function cutOff(cluster: TestCluster, random: Prng): Promise<void> {
-  await cluster.advance(random.integer(0, 20));
-  cluster.partition(['reverter'], cluster.nodes);
-  await cluster.advance(6_000);
-  cluster.heal();
-}
+describe('a revert of records that were moved', () => {
+  const ids = Array.from({ length: 600 }, (_, at) => String(at).padStart(3, '0'));
+  const moveAll = async (kv: KvorumClient, newBytes: number) => {
+    await kv.batch(ids.map((id) => ({ put: `a/1/${id}`, value: 'c'.repeat(1_000) })));
+    const steps = ids.flatMap((id) => [{ delete: `a/1/${id}` }, { put: `a/2/${id}`, value: 'C'.repeat(newBytes) }]);
+    return during(kv, () => kv.batch(steps));
+  };
+  const countBoth = (kv: KvorumClient) => Promise.all(['a/1/', 'a/2/'].map((prefix) => kv.count({ prefix })));
+
+  test('restores in key order while there is room', () =>
+    withClient(async (kv) => {
+      const outcomes = await revert(kv, await moveAll(kv, 1_500));
+      expect(Object.keys(outcomes)).toEqual(Object.keys(outcomes).sort());
+    }));
+
+  test('restores after the deletes on a full store, also without root', async () => {
+    const { cluster, admin, user } = await accessWorld({ nodes: 1 });
+    const { kv } = await user('ada', readWrite('a/'));
+    const period = await moveAll(admin, 1_500);
+    setQuota(cluster, 700_000);
+    expect([Object.keys(await revert(kv, period)).length, await countBoth(kv)]).toEqual([1_200, [600, 0]]);
+  });
+
+  test('deletes nothing if the restores can never fit', () =>
+    withClient(async (kv, cluster) => {
+      const period = await moveAll(kv, 500);
+      setQuota(cluster, 300_000);
+      await expect(revert(kv, period)).rejects.toMatchObject({ code: 'NO_SPACE' });
+      expect(await countBoth(kv)).toEqual([0, 600]);
+    }));
+});
+
+test('the period that takes a revert back counts the writes of others, and knows of an earlier run', () =>
+  withClient(async (kv) => {
+    const steps = Array.from({ length: 600 }, (_, at) => ({ put: `a/${at}`, value: 'bad' }));
+    await kv.put('a/0', 'old');
+    const period = await during(kv, () => kv.batch(steps));
+    const first = await plan(kv, period);
+    await expect(first.apply(() => Promise.reject(new Error('interrupted')))).rejects.toThrow('interrupted');
+    const second = await plan(kv, period);
+    expect(second.tally.revertedEarlier).toEqual({ count: 250, firstRevision: period.to + 1 });
+    const untilNow = await plan(kv, { from: period.from, to: period.to + 1 });
+    expect(untilNow.tally.revertedEarlier).toEqual({ count: 1, firstRevision: period.to + 1 });
+
+    let count = 0;
+    const run = await during(kv, () =>
+      second.apply(async () => {
+        if (count++ % 100 === 0) await kv.batch(['a/new', 'b/new'].map((put) => ({ put, value: '' })));
+      }),
+    );
+    const written = periodOfWrites(second.writes(), run) ?? expect.unreachable();
+    expect(written).toEqual({ from: run.from + 3, to: run.to - 1 });
+    const { revisions } = second.writes();
+    expect(await countOtherWrites(new RevertStore(kv), spansOfPrefixes(['a/']), written, revisions)).toBe(2);
+  }));
+
+describe('the changes around a time', () => {
+  const findDoubt = async (kv: KvorumClient, cluster: TestCluster, timeMs: number, prefix = 'a/') => {
+    const bound = { timeMs, revision: await kv.revisionAt(timeMs) };
+    return findRevisionBeforeDoubt(new RevertStore(kv), spansOfPrefixes([prefix]), bound, wallTimeOf(cluster));
+  };
+
+  test.for([false, true])('are in doubt only within a second of a stamp (compacted: %s)', (isCompacted) =>
+    withClient(async (kv, cluster) => {
+      await kv.put('a/1', 'first');
+      await cluster.advance(2_000);
+      const { revision } = await kv.put('a/1', 'stamped');
+      await cluster.advance(100);
+      const timeMs = wallTimeOf(cluster);
+      await cluster.advance(100);
+      await kv.delete('a/1');
+      await cluster.advance(2_000);
+      if (isCompacted) await kv.compact(revision);
+      expect(await findDoubt(kv, cluster, timeMs)).toBe(revision);
+      expect(await findDoubt(kv, cluster, timeMs, 'b/')).toBeUndefined();
+      expect(await findDoubt(kv, cluster, timeMs + 1_000)).toBeUndefined();
+    }),
+  );
+});

@@ -2,6 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { integerParser, parseNonEmpty } from '../terminal/options.js';
+import { warnIfInFuture } from '../terminal/times.js';
 
 export interface MomentFlags {
   readonly revision?: number;
@@ -28,7 +29,13 @@ export function addRestoreMomentFlags(command: Command, condition = ''): Command
 
 export function timeOption(action: string): Option {
   const text = `${action} as of this time, which needs a zone, such as 2026-01-31T14:06:00+01:00; no later write is included`;
-  return new Option('--time <date>', text).argParser(parseNonEmpty).conflicts('revision');
+  return new Option('--time <date>', text).argParser(parseTime).conflicts('revision');
+}
+
+/** The time is validated once the backups have been read, so that the error can list their periods. */
+function parseTime(text: string): string {
+  warnIfInFuture(text, Date.parse(text));
+  return parseNonEmpty(text);
 }
 
 export function sourceClusterOption(condition: string): Option {

@@ -4,12 +4,16 @@ import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { bytesToJson, escapeControls, escapeKey } from '../../base/escapes.js';
 import type { KitResource } from '../../kit/overview/discovery.js';
 import { alignColumns, writeJson, writeLine } from '../terminal/output.js';
-import { outcomes, type Outcome, type Period } from '../../revert/decision.js';
-import type { Tally } from '../../revert/revert.js';
+import { formatZonedTime } from '../terminal/times.js';
+import { outcomes, type Period } from '../../revert/decision.js';
+import type { Group, Tally } from '../../revert/revert.js';
 
 export interface PlanSummary extends Period {
   readonly clusterId: string | undefined;
   readonly endpoints: readonly string[];
+  /** The time that was given for the bound, or else about when its revision was written, if that is known. */
+  readonly fromTimeMs: number | undefined;
+  readonly toTimeMs: number | undefined;
   readonly kit: readonly KitResource[];
   /** The command that applies the plan, or completes it after an interruption. */
   readonly command: string;
@@ -18,15 +22,17 @@ export interface PlanSummary extends Period {
 const unwrittenLabels = {
   done: 'already reverted',
   changedLater: 'kept, changed after the period',
+  expired: 'missing, expired or deleted after the period',
   leased: 'kept, held by a lease',
+  ttlEnded: 'kept as it is, its old TTL has ended since the plan',
 };
-const planLabels: Record<Outcome, string> = {
+const planLabels: Record<Group, string> = {
   restore: 'to restore',
   delete: 'to delete',
   notRestored: 'to delete or leave absent, had a lease or an expired TTL',
   ...unwrittenLabels,
 };
-const resultLabels: Record<Outcome, string> = {
+const resultLabels: Record<Group, string> = {
   restore: 'restored',
   delete: 'deleted',
   notRestored: 'deleted or left absent, had a lease or an expired TTL',
@@ -41,20 +47,27 @@ export function describeKit(resources: readonly KitResource[]): string {
   return resources.map(({ kind, prefix }) => `the ${kind} ${escapeControls(prefix)}`).join(', ');
 }
 
-export function describePeriod({ clusterId = 'unknown', endpoints, from, to }: PlanSummary): string {
-  return `cluster ${clusterId} at ${endpoints.join(',')}: the changes after revision ${from}, up to revision ${to}`;
+export function describePeriod(summary: PlanSummary): string[] {
+  const { clusterId = 'unknown', endpoints, from, to, fromTimeMs, toTimeMs } = summary;
+  const describeTime = (timeMs: number | undefined, revision: number): string =>
+    timeMs !== undefined ? formatZonedTime(timeMs) : revision === 0 ? 'the first write' : 'an unknown time';
+  return [
+    `cluster ${clusterId} at ${endpoints.join(',')}: the changes after revision ${from}, up to revision ${to}`,
+    `that is from about ${describeTime(fromTimeMs, from)} to ${describeTime(toTimeMs, to)}`,
+  ];
 }
 
-export async function printPlan(summary: PlanSummary, { counts, examples }: Tally, isJson: boolean): Promise<void> {
+export async function printPlan(summary: PlanSummary, tally: Tally, isJson: boolean): Promise<void> {
+  const { counts, examples } = tally;
   if (isJson) {
-    const listed = [...examples].flatMap(([outcome, keys]) => keys.map((key) => keyToJson(key, outcome)));
-    return writeJson({ applied: false, ...summary, counts, examples: listed });
+    const listed = [...examples].flatMap(([group, keys]) => keys.map((key) => keyToJson(key, group)));
+    return writeJson({ applied: false, ...summary, ...countsToJson(tally), examples: listed });
   }
-  await writeLine(describePeriod(summary));
-  const rows = shownOutcomes(counts).map((outcome) => {
-    const keys = examples.get(outcome) ?? [];
-    const names = [...keys.map(formatKey), ...(counts[outcome] > keys.length ? ['...'] : [])];
-    return [String(counts[outcome]), planLabels[outcome], names.join(', ')];
+  for (const line of describePeriod(summary)) await writeLine(line);
+  const rows = shownGroups(tally).map((group) => {
+    const keys = examples.get(group) ?? [];
+    const names = [...keys.map(formatKey), ...(tally.countOf(group) > keys.length ? ['...'] : [])];
+    return [String(tally.countOf(group)), planLabels[group], names.join(', ')];
   });
   for (const line of alignColumns(rows, [0])) await writeLine(`  ${line}`);
   if (examples.size === 0) return writeLine('No key below these prefixes has changed in that period.');
@@ -64,30 +77,45 @@ export async function printPlan(summary: PlanSummary, { counts, examples }: Tall
 }
 
 /** Lists a key that the revert has not brought back to its old version. */
-export function printKey(key: ByteString, outcome: Outcome, isJson: boolean): Promise<void> {
-  return isJson ? writeJson(keyToJson(key, outcome)) : writeLine(`${resultLabels[outcome]}: ${formatKey(key)}`);
+export function printKey(key: ByteString, group: Group, isJson: boolean): Promise<void> {
+  return isJson ? writeJson(keyToJson(key, group)) : writeLine(`${resultLabels[group]}: ${formatKey(key)}`);
 }
 
 export interface RevertResult {
-  readonly counts: Readonly<Record<Outcome, number>>;
   /** The restored keys of which a compaction may have hidden a later delete. */
   readonly unverified: number;
   /** Absent if nothing was written. */
   readonly revertCommand: string | undefined;
+  /** The writes of other clients that `revertCommand` takes back too. Absent if they could not be counted. */
+  readonly otherWrites: number | undefined;
+  /** The keys that were already reverted when the command began, which `revertCommand` does not cover. */
+  readonly revertedEarlier: number;
 }
 
-export async function printResult(summary: PlanSummary, result: RevertResult, isJson: boolean): Promise<void> {
-  if (isJson) return writeJson({ applied: true, ...summary, ...result });
-  const { counts, revertCommand } = result;
-  const rows = shownOutcomes(counts).map((outcome) => [String(counts[outcome]), resultLabels[outcome]]);
+export async function printResult(
+  summary: PlanSummary,
+  tally: Tally,
+  result: RevertResult,
+  isJson: boolean,
+): Promise<void> {
+  if (isJson) return writeJson({ applied: true, ...summary, ...countsToJson(tally), ...result });
+  const rows = shownGroups(tally).map((group) => [String(tally.countOf(group)), resultLabels[group]]);
   for (const line of alignColumns(rows, [0])) await writeLine(line);
-  if (revertCommand !== undefined) await writeLine(`To take this revert back, start with:\n  ${revertCommand}`);
+  if (result.revertCommand === undefined) return;
+  await writeLine(`To take this revert back, start with:\n  ${result.revertCommand}`);
 }
 
-function shownOutcomes(counts: Readonly<Record<Outcome, number>>): Outcome[] {
-  return outcomes.filter((outcome) => outcome === 'restore' || outcome === 'delete' || counts[outcome] > 0);
+function shownGroups(tally: Tally): Group[] {
+  const groups: Group[] = [...outcomes, 'expired'];
+  return groups.filter((group) => group === 'restore' || group === 'delete' || tally.countOf(group) > 0);
 }
 
-function keyToJson(key: ByteString, outcome: Outcome): Record<string, unknown> {
-  return { ...bytesToJson('key', fromByteString(key)), outcome };
+/** `expiredOrDeleted` is a part of `changedLater`. */
+function countsToJson({ counts, expired }: Tally): Record<string, unknown> {
+  return { counts, expiredOrDeleted: expired.missing };
+}
+
+function keyToJson(key: ByteString, group: Group): Record<string, unknown> {
+  const outcome = group === 'expired' ? { outcome: 'changedLater', expiredOrDeleted: true } : { outcome: group };
+  return { ...bytesToJson('key', fromByteString(key)), ...outcome };
 }

@@ -3,13 +3,16 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { fromByteString, toByteString, type ByteString } from '../../base/bytes.js';
 import { escapeKey, parseKey } from '../../base/escapes.js';
-import { applyPlan } from '../../revert/apply.js';
-import type { Period } from '../../revert/decision.js';
+import { inspectionMethod } from '../../client/usage/inspection.js';
+import { applyPlan, type RevertWrites } from '../../revert/apply.js';
+import type { Period, PlannedKey, RevertRules } from '../../revert/decision.js';
 import { PlanFile } from '../../revert/plan-file.js';
-import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
-import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
-import { prepareRevert, Tally, type PrepareOptions } from '../../revert/revert.js';
+import { spansOfPrefixes } from '../../revert/plan.js';
+import { PromisedLeases } from '../../revert/promised-leases.js';
+import { groupOf, prepareRevert, Tally, type PrepareOptions } from '../../revert/revert.js';
 import { RevertStore } from '../../revert/store.js';
+import { countOtherWrites, periodOfWrites } from '../../revert/take-back.js';
+import { tryAdvisoryRead } from '../advisory-read.js';
 import { quoteForShell, typedConnectionOptions } from '../terminal/command-text.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
@@ -17,12 +20,22 @@ import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Mome
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../terminal/output.js';
 import { Progress, progressBar } from '../terminal/progress.js';
+import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
+import {
+  warnOfEarlierRun,
+  warnOfEndedTtls,
+  warnOfExpiredKeys,
+  warnOfMistakes,
+  warnOfOtherWrites,
+} from './revert-warnings.js';
 
 interface RevertFlags extends ClientFlags {
   readonly prefix: readonly ByteString[];
   readonly from: Moment;
   readonly to?: Moment;
   readonly includeKit?: boolean;
+  readonly restoreExpired?: boolean;
+  readonly plannedTtls?: PromisedLeases;
   readonly yes?: boolean;
 }
 
@@ -32,7 +45,8 @@ interface RevertRun {
   readonly spans: PrepareOptions['spans'];
   /** Any key in the spans, for reading the cluster's revision with the user's rights. */
   readonly readableKey: ByteString;
-  readonly formatCommand: (period: Period) => string;
+  readonly rules: Omit<RevertRules, 'to'>;
+  readonly formatCommand: (period: Period, ...options: string[]) => string;
 }
 
 interface Plan {
@@ -50,6 +64,15 @@ export function addRevertCommand(program: Command): void {
     .requiredOption('--from <moment>', `the last good state, to which the keys return: ${momentHelp}`, parseMoment)
     .option('--to <moment>', 'the end of the period; keys that changed later are kept (default: now)', parseMoment)
     .option('--include-kit', 'also revert the keys of logs, task queues and services; stop their processes first')
+    .option(
+      '--restore-expired',
+      'also restore the missing keys to which the period gave a TTL; history cannot tell whether they expired or were deleted',
+    )
+    .option(
+      '--planned-ttls <code>',
+      'keep and list the keys whose old TTL has ended since the plan, instead of deleting them; the plan prints the code',
+      parsePlannedTtls,
+    )
     .option('--yes', 'apply the plan; exit code 18 if some keys were kept')
     .action((flags: RevertFlags, command: Command) =>
       runInterruptibly(({ signal }) => runRevert(flags, typedConnectionOptions(command), signal)),
@@ -61,25 +84,33 @@ function addPrefix(text: string, earlier: readonly ByteString[] = []): ByteStrin
   return [...earlier, toByteString(parseKey(text))];
 }
 
+function parsePlannedTtls(text: string): PromisedLeases {
+  const leases = PromisedLeases.parse(text);
+  if (leases === undefined) throw new InvalidArgumentError('It must be the whole code that the plan has printed.');
+  return leases;
+}
+
 async function runRevert(flags: RevertFlags, connection: readonly string[], signal: AbortSignal): Promise<void> {
   const spans = spansOfPrefixes(flags.prefix);
   const readableKey = spans[0]?.start;
   if (readableKey === undefined) throw new UsageError('revert skips the keys below kvorum/; give another --prefix');
   if (flags.prefix.some((prefix) => prefix.startsWith('kvorum/') || 'kvorum/'.startsWith(prefix)))
     printMessage('warning: the keys below kvorum/ are skipped');
-  const formatCommand = ({ from, to }: Period): string => {
+  const formatCommand = ({ from, to }: Period, ...options: string[]): string => {
     const prefixes = flags.prefix.flatMap((prefix) => ['--prefix', escapeKey(fromByteString(prefix))]);
     const period = ['--from', String(from), '--to', String(to), ...(flags.includeKit ? ['--include-kit'] : [])];
-    return ['kvorum', 'revert', ...connection, ...prefixes, ...period].map(quoteForShell).join(' ');
+    return ['kvorum', 'revert', ...connection, ...prefixes, ...period, ...options].map(quoteForShell).join(' ');
   };
   await withClient(flags, async (client) => {
-    const run = { store: new RevertStore(client, signal), flags, spans, readableKey, formatCommand };
-    const file = flags.yes ? await PlanFile.create() : undefined;
+    const rules = { promisedLeases: flags.plannedTtls, restoresExpired: flags.restoreExpired };
+    const run = { store: new RevertStore(client, signal), flags, spans, readableKey, rules, formatCommand };
+    const file = flags.yes ? await PlanFile.create<PlannedKey>() : undefined;
     try {
       const plan = await makePlan(run, file).catch(throwWithBackupAdvice);
       const objection = flags.includeKit ? undefined : findKitObjection(plan.summary);
       if (file === undefined) {
         await printPlan(plan.summary, plan.tally, flags.json === true);
+        warnOfExpiredKeys(plan.tally);
         if (objection !== undefined) printMessage(`warning: ${objection}`);
       } else if (objection !== undefined) throw new UsageError(`nothing was changed: ${objection}`);
       else await apply(run, plan, file);
@@ -89,7 +120,7 @@ async function runRevert(flags: RevertFlags, connection: readonly string[], sign
   });
 }
 
-async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<Plan> {
+async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefined): Promise<Plan> {
   const { store, flags, spans } = run;
   const from = await findRevision(store.client, flags.from);
   const givenEnd = flags.to === undefined ? undefined : await findRevision(store.client, flags.to);
@@ -99,30 +130,49 @@ async function makePlan(run: RevertRun, storage: PlanFile | undefined): Promise<
   if (latest > planRevision)
     throw new UsageError(`revision ${latest} is in the future: the cluster is at revision ${planRevision}`);
   if (from > period.to) throw new UsageError(`--from (revision ${from}) is after --to (revision ${period.to})`);
-  await warnOfMistakes(run, period);
+  const times = await readTimes(run, period);
+  await warnOfMistakes(store, flags, period);
   const tally = new Tally();
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
   try {
     const { clusterId } = await store.client.status({ signal: store.signal });
-    const kit = await prepareRevert(store, { spans, period, planRevision, storage, tally });
-    const command = `${run.formatCommand(period)} --yes`;
-    return { summary: { clusterId, endpoints: flags.endpoints, ...period, kit, command }, tally, planRevision };
+    const kit = await prepareRevert(store, { ...run.rules, spans, period, planRevision, storage, tally });
+    const command = formatApplyCommand(run, period, tally);
+    const summary = { clusterId, endpoints: flags.endpoints, ...period, ...times, kit, command };
+    return { summary, tally, planRevision };
   } finally {
     progress?.end();
   }
 }
 
-async function warnOfMistakes({ store, flags }: RevertRun, { from, to }: Period): Promise<void> {
-  if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
-  if (from === 0 && flags.from instanceof Date)
-    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
-  // Beside a correct prefix, a mistyped one would not show in the plan.
-  for (const prefix of new Set(flags.prefix)) {
-    const spans = spansOfPrefixes([prefix]);
-    if (spans.length === 0 || (await hasKeys(store, spans, { from, to }))) continue;
-    const name = escapeKey(fromByteString(prefix));
-    printMessage(`warning: --prefix ${name} has no keys at revision ${from} or ${to}; check its spelling`);
-  }
+async function readTimes(
+  { store: { client }, flags }: RevertRun,
+  { from, to }: Period,
+): Promise<Pick<PlanSummary, 'fromTimeMs' | 'toTimeMs'>> {
+  const moments = [flags.from, flags.to ?? new Date()];
+  const revisions = moments.filter((moment) => typeof moment === 'number');
+  const timeMsByRevision = await tryAdvisoryRead(client, {
+    subject: 'the times of the period',
+    // A silent member takes the whole timeout, and the others' responses must still arrive within the limit.
+    read: ({ signal, timeoutMs }) =>
+      client[inspectionMethod]({ signal, timeoutMs: Math.ceil(timeoutMs / 2) }).readRevisionTimes(revisions),
+  });
+  const [fromTimeMs, toTimeMs] = [from, to].map((revision, at) => {
+    const moment = moments[at];
+    return moment instanceof Date ? moment.getTime() : timeMsByRevision?.get(revision);
+  });
+  return { fromTimeMs, toTimeMs };
+}
+
+/** The command plans again, so it must carry what only this plan knows: which TTLs were still running. */
+function formatApplyCommand({ flags, formatCommand }: RevertRun, period: Period, { restoredLeases }: Tally): string {
+  const promised = flags.plannedTtls ?? (restoredLeases.size > 0 ? PromisedLeases.of(restoredLeases) : undefined);
+  return formatCommand(
+    period,
+    ...(flags.restoreExpired ? ['--restore-expired'] : []),
+    ...(promised === undefined ? [] : ['--planned-ttls', promised.toString()]),
+    '--yes',
+  );
 }
 
 function findKitObjection({ kit }: PlanSummary): string | undefined {
@@ -130,27 +180,29 @@ function findKitObjection({ kit }: PlanSummary): string | undefined {
   return `the period changed ${describeKit(kit)}, whose keys refer to each other; choose narrower prefixes, or stop the processes that use them and add --include-kit`;
 }
 
-async function apply(run: RevertRun, plan: Plan, file: PlanFile): Promise<void> {
-  const { store, readableKey } = run;
+async function apply(run: RevertRun, plan: Plan, file: PlanFile<PlannedKey>): Promise<void> {
+  const { store, flags, readableKey } = run;
   const { summary, planRevision } = plan;
-  const isJson = run.flags.json === true;
+  const isJson = flags.json === true;
   // A closed pipe must not end the command halfway with exit code 0.
   failOnStdoutWriteError();
-  printMessage(describePeriod(summary));
+  for (const line of describePeriod(summary)) printMessage(line);
   printMessage(`a revert is not atomic; if it stops, complete it with: ${summary.command}`);
   const from = await store.currentRevision(readableKey);
   const tally = new Tally();
   let unverified = 0;
+  let writes: RevertWrites;
   const progress = isJson ? undefined : new Progress('reverting', () => progressBar(tally.total, plan.tally.total));
   try {
-    await applyPlan(store, file.read(), {
+    writes = await applyPlan(store, file, {
+      ...run.rules,
       to: summary.to,
       planRevision,
       onDecided: async (decision, mayHideDelete) => {
         const { planned, outcome } = decision;
         tally.add(decision);
         if (mayHideDelete) unverified++;
-        if (!['restore', 'delete', 'done'].includes(outcome)) await printKey(planned.key, outcome, isJson);
+        if (!['restore', 'delete', 'done'].includes(outcome)) await printKey(planned.key, groupOf(decision), isJson);
       },
     });
   } finally {
@@ -162,14 +214,30 @@ async function apply(run: RevertRun, plan: Plan, file: PlanFile): Promise<void> 
         `warning: a compaction during the revert has hidden later deletes; ${unverified} keys were restored although another client may have created and deleted them after revision ${planRevision}`,
       );
     }
+    warnOfExpiredKeys(tally);
+    warnOfEndedTtls(tally, flags.plannedTtls !== undefined);
   }
-  const { counts } = tally;
-  const to = await store.currentRevision(readableKey);
-  // A write whose response was lost counts as done in the result, so the plan's counts are used.
-  const { restore, delete: deleteCount, notRestored } = plan.tally.counts;
-  const hasWritten = to > from && restore + deleteCount + notRestored > 0;
-  const revertCommand = hasWritten ? run.formatCommand({ from, to }) : undefined;
-  await printResult(summary, { counts, unverified, revertCommand }, isJson);
-  const keptCount = counts.changedLater + counts.leased;
-  if (keptCount > 0) throw new NonZeroResultError('keysKept', `the revert kept ${keptCount} of the changed keys`);
+  const written = periodOfWrites(writes, { from, to: await store.currentRevision(readableKey) });
+  const otherWrites = written === undefined ? 0 : await tryCountOtherWrites(run, written, writes);
+  const revertCommand = written && run.formatCommand(written);
+  const revertedEarlier = plan.tally.revertedEarlier.count;
+  await printResult(summary, tally, { unverified, revertCommand, otherWrites, revertedEarlier }, isJson);
+  warnOfOtherWrites(otherWrites);
+  if (written !== undefined) warnOfEarlierRun(plan.tally);
+  const keptCount = tally.counts.changedLater + tally.counts.leased + tally.counts.ttlEnded;
+  if (keptCount > 0)
+    throw new NonZeroResultError('keysKept', `the revert kept ${keptCount} of the changed keys as they are`);
+}
+
+function tryCountOtherWrites(
+  { store: { client }, flags, spans }: RevertRun,
+  period: Period,
+  { revisions }: RevertWrites,
+): Promise<number | undefined> {
+  return tryAdvisoryRead(client, {
+    subject: "the count of other clients' writes during the revert",
+    // The count is part of the result, and its cost grows with the revert.
+    timeoutMs: flags.timeout,
+    read: ({ signal }) => countOtherWrites(new RevertStore(client, signal), spans, period, revisions),
+  });
 }

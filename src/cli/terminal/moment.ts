@@ -3,6 +3,7 @@
 import { InvalidArgumentError } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { integerParser, parseDuration } from './options.js';
+import { warnIfInFuture } from './times.js';
 
 /** A revision or a time. */
 export type Moment = number | Date;
@@ -12,8 +13,10 @@ export const momentHelp = 'a revision, a date such as 2026-01-31T12:00:00Z, or a
 function toDate(text: string, expected: string): Date {
   if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
   const date = new Date(text);
-  if (/^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(date.getTime())) return date;
-  throw new InvalidArgumentError(`It must be ${expected}.`);
+  if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(date.getTime()))
+    throw new InvalidArgumentError(`It must be ${expected}.`);
+  warnIfInFuture(text, date.getTime());
+  return date;
 }
 
 export function parseDate(text: string): Date {

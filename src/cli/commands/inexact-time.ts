@@ -1,0 +1,35 @@
+// Warns if keys changed so close to a given time that the cluster cannot say on which side of it they lie.
+
+import type { KvorumClient } from '../../client/index.js';
+import type { KeySpan } from '../../kv/commands.js';
+import { RevertStore } from '../../revert/store.js';
+import { findRevisionBeforeDoubt } from '../../revert/time-bounds.js';
+import { tryAdvisoryRead } from '../advisory-read.js';
+import type { Moment } from '../terminal/moment.js';
+import { printMessage } from '../terminal/output.js';
+
+export interface Bound {
+  readonly option: '--from' | '--to';
+  readonly moment: Moment | undefined;
+  /** The revision that was found for `moment`. */
+  readonly revision: number;
+}
+
+export async function warnOfInexactTime(
+  client: KvorumClient,
+  spans: readonly KeySpan[],
+  { option, moment, revision }: Bound,
+): Promise<void> {
+  if (!(moment instanceof Date)) return;
+  const bound = { timeMs: moment.getTime(), revision };
+  const earlier = await tryAdvisoryRead(client, {
+    subject: `the check for changes around the time of ${option}`,
+    advice: 'a time is exact only to about a second, and kvorum history shows exact revisions',
+    read: ({ signal }) => findRevisionBeforeDoubt(new RevertStore(client, signal), spans, bound, Date.now()),
+  });
+  if (earlier === undefined) return;
+  const effect = option === '--from' ? 'are not taken back; to include them' : 'are taken back too; to keep them';
+  printMessage(
+    `warning: keys changed so close to the time of ${option} that they may have changed after it; these changes, up to revision ${revision}, ${effect}, use ${option} ${earlier}`,
+  );
+}

@@ -1,0 +1,81 @@
+// The warnings of `kvorum revert`: about its arguments, about keys with a TTL, and about the command that takes it back.
+
+import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { escapeKey } from '../../base/escapes.js';
+import type { KeySpan } from '../../kv/commands.js';
+import type { Period } from '../../revert/decision.js';
+import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
+import type { Tally } from '../../revert/revert.js';
+import type { RevertStore } from '../../revert/store.js';
+import type { Moment } from '../terminal/moment.js';
+import { printMessage } from '../terminal/output.js';
+import { warnOfInexactTime } from './inexact-time.js';
+
+interface GivenPeriod {
+  readonly prefix: readonly ByteString[];
+  readonly from: Moment;
+  readonly to?: Moment;
+}
+
+export async function warnOfMistakes(store: RevertStore, given: GivenPeriod, { from, to }: Period): Promise<void> {
+  const spans: readonly KeySpan[] = spansOfPrefixes(given.prefix);
+  await warnOfInexactTime(store.client, spans, { option: '--from', moment: given.from, revision: from });
+  if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
+  await warnOfInexactTime(store.client, spans, { option: '--to', moment: given.to, revision: to });
+  if (from === 0 && given.from instanceof Date)
+    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
+  // Beside a correct prefix, a mistyped one would not show in the plan.
+  for (const prefix of new Set(given.prefix)) {
+    const ownSpans = spansOfPrefixes([prefix]);
+    if (ownSpans.length === 0 || (await hasKeys(store, ownSpans, { from, to }))) continue;
+    const name = escapeKey(fromByteString(prefix));
+    printMessage(`warning: --prefix ${name} has no keys at revision ${from} or ${to}; check its spelling`);
+  }
+}
+
+export function warnOfExpiredKeys({ expired }: Tally): void {
+  if (expired.missing > 0) {
+    printMessage(
+      `warning: the period gave a TTL or a lease to ${formatKeyCount(expired.missing)} that later expired or were deleted; to restore them, add --restore-expired`,
+    );
+  }
+  if (expired.restored > 0) {
+    printMessage(
+      `warning: history cannot tell an expiry from a delete, so --restore-expired also restores what a client has deleted; this concerns ${formatKeyCount(expired.restored)}`,
+    );
+  }
+}
+
+/** Called after the writes. `isAsPlanned`: the command had `--planned-ttls`. */
+export function warnOfEndedTtls({ counts }: Tally, isAsPlanned: boolean): void {
+  if (counts.ttlEnded > 0) {
+    printMessage(
+      `warning: the old TTL of ${formatKeyCount(counts.ttlEnded)} has run out or was evicted since the plan, so they were not reverted; kvorum history shows their old values`,
+    );
+  }
+  if (counts.notRestored > 0 && !isAsPlanned) {
+    printMessage(
+      `warning: the old lease or TTL of ${formatKeyCount(counts.notRestored)} could not be restored, so they are now absent; a TTL also ends early if its lease is evicted, and the command that a plan prints keeps such keys with --planned-ttls`,
+    );
+  }
+}
+
+/** `otherWrites` is `undefined` if they could not be counted. */
+export function warnOfOtherWrites(otherWrites: number | undefined): void {
+  if (otherWrites === 0) return;
+  const count = otherWrites === undefined ? 'any writes' : `${otherWrites} ${otherWrites === 1 ? 'write' : 'writes'}`;
+  printMessage(
+    `warning: the command that takes this revert back also takes back ${count} that other clients made to these prefixes while it ran; check its plan, and narrow --prefix`,
+  );
+}
+
+export function warnOfEarlierRun({ revertedEarlier: { count, firstRevision } }: Tally): void {
+  if (count === 0) return;
+  printMessage(
+    `warning: ${formatKeyCount(count)} had been reverted before, from revision ${firstRevision} on; if an earlier, interrupted run did that, its writes lie outside the period that takes this run back`,
+  );
+}
+
+function formatKeyCount(count: number): string {
+  return `${count} ${count === 1 ? 'key' : 'keys'}`;
+}

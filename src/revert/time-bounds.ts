@@ -1,0 +1,66 @@
+// Finds the changes that may lie on either side of a time. The cluster stamps one write per second, and `revisionAt`
+// counts the writes that follow a stamp as made at that instant (`kv/tables/revision-times.ts`).
+
+import type { ByteString } from '../base/bytes.js';
+import { inspectionMethod } from '../client/usage/inspection.js';
+import type { KeySpan, Revision } from '../kv/commands.js';
+import { downsamplingResolution, revisionTimeIntervalMs, revisionTimesMax } from '../kv/tables/revision-times.js';
+import { subRevisionMax } from '../wire/limits.js';
+import { ignoreCompacted, type RevertStore } from './store.js';
+
+/**
+ * `revision` is the result of `revisionAt(timeMs)`. If it includes changes to the spans that may have been made after
+ * that time, the result is the revision just before the first of them.
+ */
+export async function findRevisionBeforeDoubt(
+  store: RevertStore,
+  spans: readonly KeySpan[],
+  { timeMs, revision }: { readonly timeMs: number; readonly revision: Revision },
+  nowMs: number,
+): Promise<Revision | undefined> {
+  const certain =
+    (await findCertainRevision(store, timeMs, revision, nowMs)) ??
+    (await findOldestRevision(store, spans[0]?.start ?? '', revision));
+  if (certain >= revision) return undefined;
+  let first = Infinity;
+  for (const span of spans) {
+    const { changes } = await store.calls.changes(span, { revision: certain, subRevision: subRevisionMax }, revision);
+    first = Math.min(first, changes[0]?.modRevision ?? Infinity);
+  }
+  return first === Infinity ? undefined : first - 1;
+}
+
+/** Returns a revision that was certainly written before `timeMs`, or `undefined` if that is compacted. */
+async function findCertainRevision(
+  { client, signal }: RevertStore,
+  timeMs: number,
+  revision: Revision,
+  nowMs: number,
+): Promise<Revision | undefined> {
+  const revisionAt = (atMs: number): Promise<Revision | undefined> =>
+    client.revisionAt(Math.max(0, Math.floor(atMs)), { signal }).catch(ignoreCompacted);
+  // Only a table that has been full is thinned, and only where its stamps are closer than 1/500 of their age.
+  const mayBeThinned =
+    revision > 0 &&
+    nowMs - timeMs > downsamplingResolution * revisionTimeIntervalMs &&
+    ((await revisionAt(nowMs - revisionTimesMax * revisionTimeIntervalMs)) ?? 0) > 0 &&
+    ((await revisionAt(nowMs)) ?? 0) > revisionTimesMax;
+  const stampMs = mayBeThinned
+    ? (await client[inspectionMethod]({ signal }).readRevisionTimes([revision])).get(revision)
+    : undefined;
+  const beforeStamp = await revisionAt(stampMs === undefined ? timeMs - revisionTimeIntervalMs : stampMs - 1);
+  if (beforeStamp === undefined) return undefined;
+  // The stamped write has an exact time, but within one millisecond the order is unknown.
+  return (await revisionAt(timeMs - 1)) === revision ? beforeStamp + 1 : beforeStamp;
+}
+
+/** Bisects, because only the message of an error names the revision at which the history starts. */
+async function findOldestRevision(store: RevertStore, key: ByteString, readable: Revision): Promise<Revision> {
+  let [low, high] = [1, readable];
+  while (low < high) {
+    const middle = low + Math.floor((high - low) / 2);
+    if ((await store.calls.keyHistory(key, middle, 1).catch(ignoreCompacted)) === undefined) low = middle + 1;
+    else high = middle;
+  }
+  return high;
+}
