@@ -248,6 +248,8 @@ export const restoreMutants: readonly Mutant[] = [
       file: 'test/server/history-retention.test.ts',
       name: 'keeps the history of one delete for the whole period, and then drops nothing younger',
     },
-    edits: [{ file: 'server/replica/history-retention.ts', find: 'this.peaks.fallSince(periodStart)', replace: '0' }],
+    edits: [
+      { file: 'server/replica/history-retention.ts', find: 'historyBytes - deepestBytes', replace: 'historyBytes' },
+    ],
   },
 ];

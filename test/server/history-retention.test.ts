@@ -9,21 +9,29 @@ const hour = 3_600_000;
 const mebibyte = 1_048_576;
 
 /** A leader that writes one revision per second. */
-function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, dbBytes = 0) {
+function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, fixedDbBytes?: number) {
   const times = new RevisionTimeTable();
   const events: NodeEvent[] = [];
   const state = {
     revision: 0,
     compactedRevision: 0,
     supersededBytes: 0,
+    dataBytes: 0,
     sizeEstimate: { growthBytes: 0, staleSavedSizeBytes: 0 },
     latestRevisionTime: (timeMs: number, through: number) => times.latestAtOrBefore(timeMs, through),
   };
   const env = { report: (event: NodeEvent) => void events.push(event) };
-  const context = { env, config: { history }, stateMachine: state, status: () => ({ dbBytes }) };
+  /** Without compression and garbage. */
+  const storeBytes = () =>
+    state.dataBytes +
+    state.supersededBytes -
+    (times.latestAtOrBefore(Infinity, state.compactedRevision)?.supersededBytes ?? 0);
+  const status = () => ({ dbBytes: fixedDbBytes ?? storeBytes() });
+  const context = { env, config: { history }, stateMachine: state, status };
   let retention = new HistoryRetention(context);
   const leader = {
     events,
+    storeBytes,
     /** Each write supersedes `bytes`, and adds `growthBytes` to the live data. */
     write(count: number, bytes = 1, growthBytes = 0) {
       for (let i = 0; i < count; i++) {
@@ -31,6 +39,7 @@ function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, dbBytes 
         times.record(state.revision++, nowMs, nowMs, state.supersededBytes);
         state.supersededBytes += bytes;
         state.sizeEstimate.growthBytes += growthBytes;
+        state.dataBytes += growthBytes;
         retention.onEntryApplied(nowMs);
       }
       return leader;
@@ -97,8 +106,42 @@ it.each([
 });
 
 it.each([false, true])('bounds the history of a queue, also after a large delete and a restart: %s', (restarts) => {
-  const leader = createLeader().write(1, 400 * mebibyte, -400 * mebibyte);
+  const leader = createLeader(undefined, 0).write(1, 400 * mebibyte, -400 * mebibyte);
   if (restarts) leader.restart();
   const cycle = () => leader.write(100, 0, mebibyte).write(100, mebibyte, -mebibyte).compact();
   expect(Array.from({ length: 9 }, cycle).filter(Boolean)).toEqual([541, 1_141, 1_741]);
+});
+
+it.each([
+  ['a small store', 100, 245, false],
+  ['a small store after a restart', 100, 245, true],
+  ['a large store', 4_000, 3_900, false],
+])('keeps the history while the data of %s is restored in steps', (_name, dataMiB, otherMiB, restarts) => {
+  const [dataBytes, stepBytes] = [dataMiB * mebibyte, (dataMiB * mebibyte) / 10];
+  const leader = createLeader().write(1, 0, dataBytes).write(10, stepBytes, -stepBytes);
+  leader.write(100, (otherMiB * mebibyte) / 100);
+  if (restarts) leader.restart();
+  for (let step = 0; step < 10; step++) expect(leader.write(1, 0, stepBytes).write(100).compact()).toBeUndefined();
+});
+
+it('keeps the history while data that compresses well is restored', () => {
+  const leader = createLeader(undefined, 4_000 * mebibyte).write(1, 0, 3_000 * mebibyte);
+  leader.write(1, 1_000 * mebibyte, -1_000 * mebibyte).write(100, 19 * mebibyte);
+  expect(
+    leader
+      .write(1, 0, 1_000 * mebibyte)
+      .write(100)
+      .compact(),
+  ).toBeUndefined();
+});
+
+it.each([0, 5])('keeps a store that is filled and emptied below 3.3 times its data (overwrites: %i MiB/s)', (rate) => {
+  const leader = createLeader();
+  let largestBytes = 0;
+  for (let second = 0; second < 8_000; second++) {
+    const growthBytes = (second % 800 < 400 ? 10 : -10) * mebibyte;
+    leader.write(1, rate * mebibyte + Math.max(0, -growthBytes), growthBytes).compact();
+    largestBytes = Math.max(largestBytes, leader.storeBytes());
+  }
+  expect(largestBytes / (4_000 * mebibyte)).toSatisfy((ratio: number) => ratio > 2 && ratio < 3.3);
 });

@@ -12,18 +12,38 @@ export interface SizeSample {
   readonly liveBytes: number;
 }
 
-/** Closer peaks are merged, so there is at most one for each such step of the largest fall. */
-const resolutionBytes = mebibyte;
+export interface DataFall {
+  /** The most that the live data has fallen from an earlier size, even if it has grown again since. */
+  readonly deepestBytes: number;
+  /** How far the live data is below its peak now. */
+  readonly presentBytes: number;
+}
+
+/** The course of the live data over consecutive samples. */
+interface Segment {
+  readonly startSupersededBytes: number;
+  endRevision: Revision;
+  highestBytes: number;
+  lowestBytes: number;
+  deepestFallBytes: number;
+}
+
+/**
+ * A segment ends once it has added this much history. That bounds their number by the size of the history, and is the
+ * most that a fall before a period can count towards it.
+ */
+const segmentBytes = 8 * mebibyte;
 
 export class DataPeaks {
-  /** Ascending in revision and descending in size. `endRevision` is the revision by which the data had fallen. */
-  private readonly peaks: { readonly liveBytes: number; endRevision: Revision }[] = [];
+  private segments: Segment[] = [];
+  private open: Segment;
   private readonly first: SizeSample;
   private latest: SizeSample;
 
   constructor(first: SizeSample) {
     this.first = first;
     this.latest = first;
+    this.open = beginSegment(first);
   }
 
   /** As of the latest sample, and so consistent with `fallSince` while an entry is partly applied. */
@@ -32,25 +52,42 @@ export class DataPeaks {
   }
 
   record(sample: SizeSample): void {
-    const { peaks } = this;
-    const { liveBytes } = this.latest;
+    const { open } = this;
+    const { revision, supersededBytes, liveBytes } = sample;
     this.latest = sample;
-    if (sample.liveBytes >= liveBytes) return;
-    while ((peaks.at(-1)?.liveBytes ?? Infinity) <= liveBytes) peaks.pop();
-    const last = peaks.at(-1);
-    if (last !== undefined && last.liveBytes - liveBytes < resolutionBytes) last.endRevision = sample.revision;
-    else peaks.push({ liveBytes, endRevision: sample.revision });
+    open.endRevision = revision;
+    open.highestBytes = Math.max(open.highestBytes, liveBytes);
+    open.lowestBytes = Math.min(open.lowestBytes, liveBytes);
+    open.deepestFallBytes = Math.max(open.deepestFallBytes, open.highestBytes - liveBytes);
+    if (supersededBytes - open.startSupersededBytes < segmentBytes) return;
+    this.segments.push(open);
+    this.open = beginSegment(sample);
+  }
+
+  /** Drops what is known of the history up to `revision`. */
+  compact(revision: Revision): void {
+    this.segments = this.segments.filter(({ endRevision }) => endRevision > revision);
   }
 
   /**
-   * How far the live data is below its peak since `start`. The peaks before the first sample are unknown, so all history
-   * from that time counts as deleted: a restart must not erase what an undo needs.
+   * The fall of the live data since `start`. The peaks before the first sample are unknown, so all history from that
+   * time counts as deleted: a restart must not erase what an undo needs.
    */
-  fallSince(start: Omit<SizeSample, 'liveBytes'>): number {
+  fallSince(start: Omit<SizeSample, 'liveBytes'>): DataFall {
     const { first, latest } = this;
-    const knownBytes = this.peaks.find(({ endRevision }) => endRevision > start.revision)?.liveBytes ?? -Infinity;
-    const assumedBytes =
-      start.revision < first.revision ? first.liveBytes + first.supersededBytes - start.supersededBytes : -Infinity;
-    return Math.max(knownBytes, assumedBytes, latest.liveBytes) - latest.liveBytes;
+    const isBeforeFirst = start.revision < first.revision;
+    let peakBytes = isBeforeFirst ? first.liveBytes + first.supersededBytes - start.supersededBytes : -Infinity;
+    let deepestBytes = 0;
+    for (const { endRevision, highestBytes, lowestBytes, deepestFallBytes } of [...this.segments, this.open]) {
+      if (endRevision <= start.revision) continue;
+      deepestBytes = Math.max(deepestBytes, deepestFallBytes, peakBytes - lowestBytes);
+      peakBytes = Math.max(peakBytes, highestBytes);
+    }
+    return { deepestBytes, presentBytes: Math.max(0, peakBytes - latest.liveBytes) };
   }
+}
+
+function beginSegment({ revision: endRevision, supersededBytes, liveBytes }: SizeSample): Segment {
+  const extremes = { highestBytes: liveBytes, lowestBytes: liveBytes, deepestFallBytes: 0 };
+  return { startSupersededBytes: supersededBytes, endRevision, ...extremes };
 }

@@ -1,7 +1,7 @@
 // Decides when to compact history. History is kept for a configured time, plus a minimum number of revisions
 // of any age. If history makes up most of a large store it is compacted sooner, but never within the session
-// TTL, during which a client may retry and need its response. What deletes have taken from the live data does not
-// count towards that size, so a mistaken delete can be undone for the whole retention period.
+// TTL, during which a client may retry and need its response. The deepest fall of the live data in the period does
+// not count towards that size, so one mistaken delete can be undone for the whole period, also in several steps.
 
 import type { Millis } from '../../base/env.js';
 import { mebibyte } from '../../base/settings.js';
@@ -9,14 +9,14 @@ import { kvLimits, type Revision } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { NodeEventByKind, ServerEnv } from '../events.js';
-import { DataPeaks, type SizeSample } from './data-peaks.js';
+import { DataPeaks, type DataFall, type SizeSample } from './data-peaks.js';
 
 export interface HistoryRetentionContext {
   readonly env: Pick<ServerEnv, 'report'>;
   readonly config: Pick<NodeConfig, 'history'>;
   readonly stateMachine: Pick<
     StateMachine,
-    'revision' | 'compactedRevision' | 'supersededBytes' | 'sizeEstimate' | 'latestRevisionTime'
+    'revision' | 'compactedRevision' | 'supersededBytes' | 'sizeEstimate' | 'dataBytes' | 'latestRevisionTime'
   >;
   /** Called only when history is large. */
   status(): { readonly dbBytes: number };
@@ -53,6 +53,7 @@ export class HistoryRetention {
     const revision = stateMachine.compactedRevision;
     if (revision === this.compactedRevision) return;
     this.compactedRevision = revision;
+    this.peaks.compact(revision);
     const end = stateMachine.latestRevisionTime(Infinity, revision);
     if (this.proposedDrop?.revision === revision) env.report(this.proposedDrop);
     else if (end !== undefined && end.clusterTimeMs > clusterTimeMs - config.history.keepMs)
@@ -77,13 +78,13 @@ export class HistoryRetention {
     const { supersededBytes } = this.peaks;
     const keptFrom = state.latestRevisionTime(clusterTimeMs, state.compactedRevision) ?? emptyHistory;
     const historyBytes = supersededBytes - keptFrom.supersededBytes;
-    if (!this.isTooLarge(historyBytes)) return undefined;
+    if (historyBytes <= largeHistoryBytes) return undefined;
     const expired = state.latestRevisionTime(clusterTimeMs - config.history.keepMs, state.revision);
     const periodStart = expired ?? keptFrom;
-    const fallBytes = this.peaks.fallSince(periodStart);
-    if (!this.isTooLarge(historyBytes - fallBytes)) return undefined;
+    const fall = this.peaks.fallSince(periodStart);
+    if (!this.isTooLarge(historyBytes, fall)) return undefined;
     // A large delete that has just left the retention period must not take the younger history with it.
-    const end = this.isTooLarge(supersededBytes - periodStart.supersededBytes - fallBytes)
+    const end = this.isTooLarge(supersededBytes - periodStart.supersededBytes, fall)
       ? state.latestRevisionTime(clusterTimeMs - kvLimits.sessionTtlMs, state.revision)
       : expired;
     if (end === undefined || end.supersededBytes - keptFrom.supersededBytes < compactionStepBytes) return undefined;
@@ -91,8 +92,15 @@ export class HistoryRetention {
     return end.revision;
   }
 
-  private isTooLarge(historyBytes: number): boolean {
-    return historyBytes > largeHistoryBytes && historyBytes > this.context.status().dbBytes / 2;
+  private isTooLarge(historyBytes: number, { deepestBytes, presentBytes }: DataFall): boolean {
+    const countedBytes = historyBytes - deepestBytes;
+    if (countedBytes <= largeHistoryBytes) return false;
+    const { dbBytes } = this.context.status();
+    // Data that has come back after the fall must not raise the limit too, or the store could reach four times the data's
+    // peak instead of three. It may take less space on the disk than its size, so it lowers the limit only to that peak.
+    const peakBytes = (this.context.stateMachine.dataBytes ?? 0) + presentBytes;
+    const limitBytes = Math.max((dbBytes - (deepestBytes - presentBytes)) / 2, Math.min(dbBytes / 2, peakBytes));
+    return countedBytes > limitBytes;
   }
 
   private sample(): SizeSample {
