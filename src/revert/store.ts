@@ -3,8 +3,17 @@
 import type { ByteString } from '../base/bytes.js';
 import { historyCalls, type HistoryCalls } from '../client/history/history.js';
 import { KvorumError, type KvorumClient } from '../client/index.js';
-import type { LeaseId, Revision } from '../kv/commands.js';
-import { decide, toKeyState, type Decision, type KeyState, type PlannedKey, type RevertRules } from './decision.js';
+import type { ChangeRecord, KeySpan, LeaseId, Revision } from '../kv/commands.js';
+import { subRevisionMax } from '../wire/limits.js';
+import {
+  decide,
+  toKeyState,
+  type Decision,
+  type KeyState,
+  type Period,
+  type PlannedKey,
+  type RevertRules,
+} from './decision.js';
 
 /** The number of keys that are read at once. With the largest values, they hold about 100 MB for each version. */
 export const concurrentKeysMax = 64;
@@ -40,6 +49,18 @@ export class RevertStore {
     if (!gainedLease || newest?.deleted !== true) return state;
     const before = await this.calls.keyHistory(key, newest.modRevision - 1, 1).catch(ignoreCompacted);
     return { ...state, putRevision: before?.changes[0]?.modRevision ?? 0 };
+  }
+
+  /** Yields the changes of a period that is not empty, oldest first. */
+  async *listChanges(span: KeySpan, { from, to }: Period): AsyncGenerator<ChangeRecord, void> {
+    let after: { revision: Revision; subRevision: number } = { revision: from, subRevision: subRevisionMax };
+    for (;;) {
+      const { changes, more } = await this.calls.changes(span, after, to);
+      yield* changes;
+      const newest = changes.at(-1);
+      if (!more || newest === undefined) return;
+      after = { revision: newest.modRevision, subRevision: newest.sub };
+    }
   }
 
   /** Reads the time that the keys' TTLs have left now, and decides on each key. */

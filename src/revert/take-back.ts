@@ -1,7 +1,6 @@
 // Finds the period that takes a revert back, and counts the writes of other clients that it would take back too.
 
 import type { KeySpan, Revision } from '../kv/commands.js';
-import { subRevisionMax } from '../wire/limits.js';
 import type { RevertWrites } from './apply.js';
 import type { Period } from './decision.js';
 import { concurrentKeysMax, type RevertStore } from './store.js';
@@ -33,13 +32,9 @@ export async function countOtherWrites(
   return count;
 }
 
-async function countWrites(store: RevertStore, span: KeySpan, { from, to }: Period): Promise<number> {
+async function countWrites(store: RevertStore, span: KeySpan, period: Period): Promise<number> {
+  const changes = store.listChanges(span, period);
   let count = 0;
-  for (let after: { revision: Revision; subRevision: number } = { revision: from, subRevision: subRevisionMax }; ;) {
-    const { changes, more } = await store.calls.changes(span, after, to);
-    count += changes.length;
-    const newest = changes.at(-1);
-    if (!more || newest === undefined) return count;
-    after = { revision: newest.modRevision, subRevision: newest.sub };
-  }
+  while ((await changes.next()).done !== true) count++;
+  return count;
 }

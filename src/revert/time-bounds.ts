@@ -5,17 +5,24 @@ import type { ByteString } from '../base/bytes.js';
 import { inspectionMethod } from '../client/usage/inspection.js';
 import type { KeySpan, Revision } from '../kv/commands.js';
 import { downsamplingResolution, revisionTimeIntervalMs, revisionTimesMax } from '../kv/tables/revision-times.js';
-import { subRevisionMax } from '../wire/limits.js';
 import { ignoreCompacted, type RevertStore } from './store.js';
 
+export interface TimeBound {
+  readonly timeMs: number;
+  /** The result of `revisionAt(timeMs)`. */
+  readonly revision: Revision;
+  /** Whether puts are of no interest. */
+  readonly deletesOnly?: boolean;
+}
+
 /**
- * `revision` is the result of `revisionAt(timeMs)`. If it includes changes to the spans that may have been made after
- * that time, the result is the revision just before the first of them.
+ * If the bound's revision includes changes to the spans that may have been made after its
+ * time, the result is the revision just before the first of them.
  */
 export async function findRevisionBeforeDoubt(
   store: RevertStore,
   spans: readonly KeySpan[],
-  { timeMs, revision }: { readonly timeMs: number; readonly revision: Revision },
+  { timeMs, revision, deletesOnly = false }: TimeBound,
   nowMs: number,
 ): Promise<Revision | undefined> {
   const certain =
@@ -24,8 +31,11 @@ export async function findRevisionBeforeDoubt(
   if (certain >= revision) return undefined;
   let first = Infinity;
   for (const span of spans) {
-    const { changes } = await store.calls.changes(span, { revision: certain, subRevision: subRevisionMax }, revision);
-    first = Math.min(first, changes[0]?.modRevision ?? Infinity);
+    for await (const { modRevision, deleted } of store.listChanges(span, { from: certain, to: revision })) {
+      if (deletesOnly && !deleted) continue;
+      first = Math.min(first, modRevision);
+      break;
+    }
   }
   return first === Infinity ? undefined : first - 1;
 }

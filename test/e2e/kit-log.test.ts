@@ -1,5 +1,6 @@
 // The guides to logs, discovery and migrations, and the commands for the kit, against real nodes.
 
+import { execFileSync } from 'node:child_process';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, log, migrate, service, task } from '../../src/kit/index.js';
@@ -92,6 +93,22 @@ test('kvorum log sets a retention, trims, and takes the trim back', async () => 
   expect(await linesOf(`log untrim aged/ --from ${revision}`)).toEqual(['restored 1 published event and 0 streams']);
   expect(await run('log retention aged/ 5m')).toMatchObject({ code: 2, stderr: expect.stringContaining('from 10m') });
   expect([(await run('log retention typo/ 1d')).code, await client.count({ prefix: 'typo/' })]).toEqual([3, 0]);
+});
+
+test('kvorum log discard-partial runs as the error of an append prints it', async () => {
+  const { client } = running;
+  const [prefix, stream] = ["-it's/", '-a b\n$c'];
+  const events = log(client, prefix, { Said: z.string() });
+  const append = () => events.append(stream, [{ type: 'Said', data: '' }], { expected: 0 });
+  await append();
+  await client.put(`${prefix}s/${stream}\0${'0'.repeat(12)}`, '{"id":"","type":"","timeMs":0}\n');
+  const message = await append().then(String, (error: Error) => error.message);
+  const printed = /kvorum (log discard-partial .*)/.exec(message)?.[1];
+  const words = execFileSync('sh', ['-c', `printf '%s\\0' ${printed}`], { encoding: 'utf8' }).split('\0');
+  const discard = () => runCommand(words.slice(0, -1), { environment: running.environment });
+  expect(await discard()).toMatchObject({ code: 0, stdout: expect.stringContaining('deleted 1 event') as string });
+  await append();
+  expect(await discard()).toMatchObject({ code: 4, stderr: expect.stringContaining('is not partial') as string });
 });
 
 test('kvorum task lists, retries, cancels and discards', async () => {

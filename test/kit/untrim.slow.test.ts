@@ -6,13 +6,50 @@ import { log } from '../../src/kit/index.js';
 import { countDue } from '../../src/kit/log/due.js';
 import { LogKeys } from '../../src/kit/log/layout.js';
 import { trim, trimAll } from '../../src/kit/log/retention.js';
-import { untrim } from '../../src/kit/log/untrim.js';
+import { discardSealedStream } from '../../src/kit/log/sealed-streams.js';
+import type { UntrimStep } from '../../src/kit/log/untrim-plan.js';
+import { untrim as untrimWithStorage, type UntrimOptions } from '../../src/kit/log/untrim.js';
+import type { TestCluster } from '../../src/sim/index.js';
+import { compactAll } from './faults.js';
 import { added, collect, dayMs, fresh, keysBelow, schemas, withNode } from './log-fixture.js';
 
 const keys = new LogKeys('log/');
 const minuteMs = 60_000;
 const open = (kv: Kvorum) => log(kv, keys.prefix, schemas);
 const revisionOf = async (kv: Kvorum): Promise<number> => (await kv.getWithRevision('any')).revision;
+
+function untrim(kv: Kvorum, logKeys: LogKeys, options: Omit<UntrimOptions, 'storage'>) {
+  const steps: UntrimStep[] = [];
+  const storage = { append: async (some: readonly UntrimStep[]) => void steps.push(...some), read: () => steps };
+  return untrimWithStorage(kv, logKeys, { ...options, storage });
+}
+
+/** A client that calls `hook` before it sends its nth transaction that writes 500 events or more. */
+function clientWithHook(cluster: TestCluster, nth: number, hook: () => Promise<unknown>): Kvorum {
+  const client = cluster.client();
+  const send = client.txn.bind(client);
+  let count = 0;
+  client.txn = async (transaction, options) => {
+    if ((transaction.success?.length ?? 0) >= 500 && ++count === nth) await hook();
+    return send(transaction, options);
+  };
+  return client;
+}
+
+const interrupt = () => Promise.reject(new Error('interrupted'));
+
+/** Writes the stream `a` of 1,200 events, and deletes it with a wrong retention. */
+async function trimLongStream(kv: Kvorum, cluster: TestCluster, trimSome = trimAll) {
+  const events = open(kv);
+  for (const expected of [0, 600]) await events.append('a', Array(600).fill(added(1)), { expected });
+  await events.finish('a', { expected: 1_200 });
+  await cluster.skip(dayMs);
+  const [before, from] = [await keysBelow(kv, keys.prefix), await revisionOf(kv)];
+  await events.setRetention(12 * minuteMs);
+  await trimSome(kv, keys);
+  await events.setRetention(Infinity);
+  return { events, before, options: { from, onReused: () => expect.unreachable() } };
+}
 
 async function writeFinished(kv: Kvorum, stream: string, n: number): Promise<void> {
   await open(kv).append(stream, [added(n), added(n + 1)], fresh);
@@ -63,24 +100,11 @@ test('untrim brings back what trims deleted, keeps later events, and leaves a lo
 
 test('untrim restores a half-deleted long stream whole, and resumes after an interruption', () =>
   withNode(async (kv, cluster) => {
-    const events = open(kv);
-    for (const expected of [0, 600]) await events.append('a', Array(600).fill(added(1)), { expected });
-    await events.finish('a', { expected: 1_200 });
-    await cluster.skip(dayMs);
-    const [before, from] = [await keysBelow(kv, keys.prefix), await revisionOf(kv)];
-    await events.setRetention(12 * minuteMs);
-    await trim(kv, keys);
-    await events.setRetention(Infinity);
-
-    const failing = cluster.client();
-    const send = failing.txn.bind(failing);
-    let partCount = 0;
-    failing.txn = (transaction, options) => {
-      const isPart = (transaction.success?.length ?? 0) === 501;
-      return isPart && ++partCount === 2 ? Promise.reject(new Error('interrupted')) : send(transaction, options);
-    };
-    const options = { from, onReused: () => expect.unreachable() };
-    await expect(untrim(failing, keys, options)).rejects.toThrow('interrupted');
+    const { events, before, options } = await trimLongStream(kv, cluster, trim);
+    const partialStreams = new Set<string>();
+    const failing = clientWithHook(cluster, 2, interrupt);
+    await expect(untrim(failing, keys, { ...options, partialStreams })).rejects.toThrow('interrupted');
+    expect([...partialStreams]).toEqual(['a']);
     expect(await collect(events.read('a'))).toEqual([]);
     await expect(events.append('a', [added(2)], { expected: 500 })).rejects.toMatchObject({ code: 'CONFLICT' });
 
@@ -105,5 +129,65 @@ test.for([2, 40])('untrim restores a stream of %i events that was deleted twice 
     await events.setRetention(Infinity);
     expect(await untrim(kv, keys, options)).toEqual({ events: 0, streams: 1, reused: 0 });
     expect(await collect(events.read('a'))).toMatchObject(Array(length).fill({ erased: true }));
+  }),
+);
+
+test('untrim outlasts a compaction, and another untrim', () =>
+  withNode(async (kv, cluster) => {
+    const { before, options } = await trimLongStream(kv, cluster);
+    const other = clientWithHook(cluster, 1, () => compactAll(kv));
+    await untrim(
+      clientWithHook(cluster, 2, () => untrim(other, keys, options)),
+      keys,
+      options,
+    );
+    expect(await keysBelow(kv, keys.prefix)).toEqual(before);
+  }));
+
+test('a partial stream is discarded with its seal last, and its name can be used again', () =>
+  withNode(async (kv, cluster) => {
+    const { events, options } = await trimLongStream(kv, cluster);
+    const failing = cluster.client();
+    const send = failing.txn.bind(failing);
+    failing.txn = (transaction) => (transaction.success?.length === 201 ? interrupt() : send(transaction));
+    await expect(untrim(failing, keys, options)).rejects.toThrow('interrupted');
+    await compactAll(kv);
+    await expect(untrim(kv, keys, options)).rejects.toMatchObject({ code: 'COMPACTED' });
+    await expect(events.append('a', [added(2)], fresh)).rejects.toThrow('kvorum log discard-partial log/ a');
+
+    await expect(discardSealedStream(clientWithHook(cluster, 2, interrupt), keys, 'a')).rejects.toThrow('interrupted');
+    expect([await kv.count({ prefix: keys.streamsPrefix }), await collect(events.read('a'))]).toEqual([501, []]);
+    expect(await discardSealedStream(kv, keys, 'a')).toEqual({ events: 500, state: 'absent' });
+    await events.append('a', [added(2)], fresh);
+    expect(await discardSealedStream(kv, keys, 'a')).toEqual({ events: 0, state: 'whole' });
+    expect(await collect(events.read('a'))).toMatchObject([added(2)]);
+  }));
+
+test('untrim leaves no gap in a stream that is discarded meanwhile', () =>
+  withNode(async (kv, cluster) => {
+    const { before, options } = await trimLongStream(kv, cluster);
+    const disturbed = clientWithHook(cluster, 2, () => discardSealedStream(kv, keys, 'a'));
+    await expect(untrim(disturbed, keys, options)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect(await keysBelow(kv, keys.prefix)).toEqual([keys.settingsKey]);
+    await untrim(kv, keys, options);
+    expect(await keysBelow(kv, keys.prefix)).toEqual(before);
+  }));
+
+test('a discard keeps a stream that an untrim completes meanwhile', () =>
+  withNode(async (kv, cluster) => {
+    const { before, options } = await trimLongStream(kv, cluster);
+    await expect(untrim(clientWithHook(cluster, 2, interrupt), keys, options)).rejects.toThrow('interrupted');
+    const overtaken = clientWithHook(cluster, 1, () => untrim(kv, keys, options));
+    expect(await discardSealedStream(overtaken, keys, 'a')).toEqual({ events: 0, state: 'whole' });
+    expect(await keysBelow(kv, keys.prefix)).toEqual(before);
+  }));
+
+test.for([true, false])('a discard completes the deletion that a trim has begun (still recorded: %s)', (isRecorded) =>
+  withNode(async (kv, cluster) => {
+    await trimLongStream(kv, cluster, trim);
+    if (!isRecorded) await kv.put(keys.settingsKey, JSON.stringify({ floor: '' }));
+    expect(await kv.get(keys.streamSealKey('a'))).toBeDefined();
+    expect(await discardSealedStream(kv, keys, 'a')).toMatchObject({ state: 'absent' });
+    expect(await keysBelow(kv, keys.prefix)).toEqual([keys.settingsKey]);
   }),
 );

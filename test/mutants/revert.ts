@@ -62,6 +62,17 @@ export const revertMutants: readonly Mutant[] = [
       file: 'test/kit/untrim.slow.test.ts',
       name: 'untrim brings back what trims deleted, keeps later events, and leaves a log that can be trimmed',
     },
-    edits: [{ file: 'kit/log/untrim.ts', find: 'if (newest !== undefined) {', replace: 'if (false) {' }],
+    edits: [{ file: 'kit/log/untrim.ts', find: 'eventIdOf(first) !== part.firstId', replace: 'false' }],
+  },
+  {
+    id: 'RV8',
+    name: 'untrim continues a stream whose start was discarded, and leaves a gap',
+    test: {
+      file: 'test/kit/untrim.slow.test.ts',
+      name: 'untrim leaves no gap in a stream that is discarded meanwhile',
+    },
+    edits: [
+      { file: 'kit/log/untrim.ts', find: "version + 1 < parseStreamVersion(events[0]?.key ?? '')", replace: 'false' },
+    ],
   },
 ];

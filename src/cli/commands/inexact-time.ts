@@ -1,7 +1,7 @@
 // Warns if keys changed so close to a given time that the cluster cannot say on which side of it they lie.
 
 import type { KvorumClient } from '../../client/index.js';
-import type { KeySpan } from '../../kv/commands.js';
+import type { PrepareOptions } from '../../revert/revert.js';
 import { RevertStore } from '../../revert/store.js';
 import { findRevisionBeforeDoubt } from '../../revert/time-bounds.js';
 import { tryAdvisoryRead } from '../advisory-read.js';
@@ -17,11 +17,12 @@ export interface Bound {
 
 export async function warnOfInexactTime(
   client: KvorumClient,
-  spans: readonly KeySpan[],
+  spans: PrepareOptions['spans'],
   { option, moment, revision }: Bound,
+  counted: 'changes' | 'deletes' = 'changes',
 ): Promise<void> {
   if (!(moment instanceof Date)) return;
-  const bound = { timeMs: moment.getTime(), revision };
+  const bound = { timeMs: moment.getTime(), revision, deletesOnly: counted === 'deletes' };
   const earlier = await tryAdvisoryRead(client, {
     subject: `the check for changes around the time of ${option}`,
     advice: 'a time is exact only to about a second, and kvorum history shows exact revisions',

@@ -2,7 +2,6 @@
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { escapeKey } from '../../base/escapes.js';
-import type { KeySpan } from '../../kv/commands.js';
 import type { Period } from '../../revert/decision.js';
 import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
 import type { Tally } from '../../revert/revert.js';
@@ -18,7 +17,7 @@ interface GivenPeriod {
 }
 
 export async function warnOfMistakes(store: RevertStore, given: GivenPeriod, { from, to }: Period): Promise<void> {
-  const spans: readonly KeySpan[] = spansOfPrefixes(given.prefix);
+  const spans = spansOfPrefixes(given.prefix);
   await warnOfInexactTime(store.client, spans, { option: '--from', moment: given.from, revision: from });
   if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
   await warnOfInexactTime(store.client, spans, { option: '--to', moment: given.to, revision: to });

@@ -2,9 +2,7 @@
 
 import type { Command } from 'commander';
 
-export function quoteForShell(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-}
+export { quoteForShell } from '../../base/shell.js';
 
 /** The connection options that were typed, so that a suggested command reaches the same cluster. */
 export function typedConnectionOptions(command: Command): string[] {

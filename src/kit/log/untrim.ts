@@ -1,23 +1,24 @@
-// Brings back what trims have deleted from an event log, from the store's history. It only creates missing keys, so
-// later events and the followers' cursors stay. The order keeps a running log consistent: a stream comes before the
-// headers that point to it, and before the record that lets a trim delete it again.
+// Brings back what trims have deleted from an event log. It saves a plan first (`untrim-plan.ts`), so a compaction cannot
+// stop it halfway. It only creates missing keys, so later events and the followers' cursors stay.
 
-import type { CompareOptions, Entry, Kvorum, Step, WatchEvent } from '../../client/index.js';
-import {
-  parseLogSettings,
-  parseStreamVersion,
-  tryParseFinishRecord,
-  tryParseHeader,
-  type LogKeys,
-  type LogSettings,
-} from './layout.js';
+import { KvorumError } from '../../base/errors.js';
+import type { CompareOptions, Kvorum, Step } from '../../client/index.js';
+import { parseLogSettings, parseStreamVersion, type LogKeys, type LogSettings } from './layout.js';
 import { trim } from './retention.js';
+import { readStreamEnd } from './sealed-streams.js';
 import { sealValue } from './trim-streams.js';
+import {
+  concurrentRestoresMax,
+  eventIdOf,
+  planUntrim,
+  type LogRecord,
+  type StoredRecord,
+  type StreamPart,
+  type UntrimStep,
+} from './untrim-plan.js';
 
-const concurrentRestoresMax = 32;
-const partEventsMax = 500;
-/** A larger event gets a transaction of its own. */
-const partBytesMax = 500_000;
+/** How often one step may fail for a reason that can pass, such as an election. */
+const failuresMax = 10;
 
 export interface UntrimResult {
   /** The published events that were restored. */
@@ -30,136 +31,143 @@ export interface UntrimResult {
 export interface UntrimOptions {
   /** The deletions after this revision are taken back. */
   readonly from: number;
+  /** Holds the plan, which has all values that are restored. */
+  readonly storage: {
+    append(steps: readonly UntrimStep[]): Promise<void>;
+    read(): AsyncIterable<UntrimStep> | Iterable<UntrimStep>;
+  };
+  /** Is kept up to date with the streams that are restored in part, so that a failure can name them. */
+  readonly partialStreams?: Set<string>;
   readonly onReused: (stream: string) => Promise<void> | void;
 }
 
-/** It can be repeated. Fails with COMPACTED if the history after `from` is gone. */
-export async function untrim(kv: Kvorum, keys: LogKeys, { from, onReused }: UntrimOptions): Promise<UntrimResult> {
+interface Run {
+  readonly kv: Kvorum;
+  readonly keys: LogKeys;
+  readonly options: UntrimOptions;
+  readonly result: UntrimResult;
+  /** The streams whose remaining parts are skipped, by their revision and name. */
+  readonly skipped: Set<string>;
+  /** The first stream that another process deleted while it was restored. */
+  deletedStream?: string;
+}
+
+/** It can be repeated. Fails with COMPACTED, and restores nothing, if the history after `from` is gone. */
+export async function untrim(kv: Kvorum, keys: LogKeys, options: UntrimOptions): Promise<UntrimResult> {
+  const { from, storage } = options;
   const before = await kv.get(keys.settingsKey, { revision: from });
   // The history must show a long stream as wholly deleted, and no trim may go on deleting what is restored.
   while ((await readSettings(kv, keys))?.about.deleting !== undefined) await trim(kv, keys);
   const { revision: to } = await kv.getWithRevision(keys.settingsKey);
-  const result = { events: 0, streams: 0, reused: 0 };
+  for await (const steps of planUntrim(kv, keys, from, to)) if (steps.length > 0) await storage.append(steps);
+  const run: Run = { kv, keys, options, result: { events: 0, streams: 0, reused: 0 }, skipped: new Set() };
   try {
-    await forEachDeletion(kv, keys.streamsPrefix, from, to, async (last, revision) => {
-      const stream = await findWholeStream(kv, keys, last, revision);
-      if (stream === undefined || (await wasDeletedAgain(kv, last, revision, to))) return;
-      const outcome = await restoreStream(kv, keys, stream, revision);
-      if (outcome === 'restored') result.streams++;
-      if (outcome !== 'reused') return;
-      result.reused++;
-      await onReused(stream);
-    });
-    await forEachDeletion(kv, keys.eventsPrefix, from, to, async (key, revision) => {
-      const entry = await kv.get(key, { revision });
-      if (entry === undefined) return;
-      const { stream, version = 0 } = tryParseHeader(entry) ?? {};
-      if (stream !== undefined) await putIfEventExists(kv, entry, keys.streamEventKey(stream, version), entry);
-      else if (await putIfAbsent(kv, entry)) result.events++;
-    });
-    await forEachDeletion(kv, keys.finishedPrefix, from, to, async (key, revision) => {
-      const entry = await kv.get(key, { revision });
-      const record = entry && tryParseFinishRecord(entry);
-      if (entry === undefined || record === undefined) return;
-      const lastKey = keys.streamEventKey(record.stream, record.version);
-      await putIfEventExists(kv, entry, lastKey, await kv.get(lastKey, { revision }));
-    });
-  } finally {
-    // Readers and trims would otherwise start after what has been restored so far.
-    await rewindSettings(kv, keys, before === undefined ? { floor: '' } : parseLogSettings(before));
-  }
-  return result;
-}
-
-/** Calls `restore` with each deleted key, and the last revision at which it existed. */
-async function forEachDeletion(
-  kv: Kvorum,
-  prefix: string,
-  from: number,
-  to: number,
-  restore: (key: string, revision: number) => Promise<void>,
-): Promise<void> {
-  const isWanted = ({ kind, revision }: WatchEvent): boolean => kind === 'delete' && revision <= to;
-  for (let page = await kv.changesSince(from, { prefix }); ; page = await kv.changesSince(page.position, { prefix })) {
-    const deletions = page.events.filter(isWanted);
-    while (deletions.length > 0) {
-      const some = deletions.splice(0, concurrentRestoresMax);
+    for await (const steps of groupIndependentSteps(storage.read())) {
       // Every restore must have ended before the settings are rewound.
-      const results = await Promise.allSettled(some.map(({ keyText, revision }) => restore(keyText, revision - 1)));
+      const results = await Promise.allSettled(steps.map((step) => retryStep(() => applyStep(run, step))));
       for (const settled of results) if (settled.status === 'rejected') throw settled.reason;
     }
-    if (!page.more || page.position.revision > to) return;
+  } finally {
+    // Readers and trims would otherwise start after what has been restored so far.
+    await retryStep(() => rewindSettings(kv, keys, before === undefined ? { floor: '' } : parseLogSettings(before)));
   }
+  if (run.deletedStream === undefined) return run.result;
+  const message = `the stream ${JSON.stringify(run.deletedStream)} was deleted while it was being restored; check the log's retention, and run untrim again`;
+  throw new KvorumError('CONFLICT', message, { details: { stream: run.deletedStream } });
 }
 
-/** Returns the stream's name if `key` was its last event, and its deletion had not begun. That holds for one key. */
-async function findWholeStream(kv: Kvorum, keys: LogKeys, key: string, revision: number): Promise<string | undefined> {
-  const stream = key.slice(keys.streamsPrefix.length, key.lastIndexOf('\0'));
-  const version = parseStreamVersion(key);
-  if (key !== keys.streamEventKey(stream, version)) return undefined;
-  const others = [keys.streamSealKey(stream), keys.streamEventKey(stream, version + 1)];
-  return (await kv.getMany(others, { revision })).every((entry) => entry === undefined) ? stream : undefined;
-}
-
-/**
- * Whether the event that `key` held at `revision` was restored and then deleted again, up to `to`. Only its stream's
- * last deletion is taken back, because the stream may have been erased or appended to in between.
- */
-async function wasDeletedAgain(kv: Kvorum, key: string, revision: number, to: number): Promise<boolean> {
-  const changes = await kv.history(key, { revision: to });
-  const deletedAt = changes.find(({ entry }) => entry === undefined)?.revision ?? 0;
-  const old = changes.find((change) => change.revision <= revision)?.entry;
-  return changes.some(
-    ({ entry }) => isSameEvent(entry, old) && entry.createRevision > revision && entry.createRevision < deletedAt,
-  );
-}
-
-/** Restores a stream from its start. Until its last part, it is sealed, so that it is neither read nor appended to. */
-async function restoreStream(
-  kv: Kvorum,
-  keys: LogKeys,
-  stream: string,
-  revision: number,
-): Promise<'restored' | 'present' | 'reused'> {
-  const [prefix, sealKey] = [keys.streamPrefix(stream), keys.streamSealKey(stream)];
-  const [newest] = await kv.range({ prefix, reverse: true, limit: 1, keysOnly: true }).all();
-  if (newest !== undefined) {
-    const firstKey = keys.streamEventKey(stream, 1);
-    if (!isSameEvent(await kv.get(firstKey), await kv.get(firstKey, { revision }))) return 'reused';
-  }
-  let part: Entry[] = [];
-  const commitPart = async (seal: Step): Promise<boolean> => {
-    const compare = part.slice(0, 1).map(({ key }) => ({ key, exists: false }));
-    const success = [...part.map(({ key, value }) => ({ put: key, value })), seal];
-    return (await kv.txn({ compare, success })).succeeded;
-  };
-  let bytes = 0;
-  for await (const entry of kv.range({ prefix, after: newest?.key, revision })) {
-    const entryBytes = entry.key.length + entry.value.length;
-    if (part.length === partEventsMax || (part.length > 0 && bytes + entryBytes > partBytesMax)) {
-      if (!(await commitPart({ put: sealKey, value: sealValue }))) return 'reused';
-      [part, bytes] = [[], 0];
+/** The steps of a group have one kind, and no two of them are parts of the same stream. */
+async function* groupIndependentSteps(
+  steps: AsyncIterable<UntrimStep> | Iterable<UntrimStep>,
+): AsyncGenerator<UntrimStep[], void> {
+  let group: UntrimStep[] = [];
+  for await (const step of steps) {
+    const mustWaitFor = (other: UntrimStep): boolean =>
+      other.kind !== step.kind || (other.kind === 'part' && step.kind === 'part' && other.stream === step.stream);
+    if (group.length === concurrentRestoresMax || group.some(mustWaitFor)) {
+      yield group;
+      group = [];
     }
-    part.push(entry);
-    bytes += entryBytes;
+    group.push(step);
   }
-  if (part.length === 0) return 'present';
-  return (await commitPart({ delete: sealKey })) ? 'restored' : 'reused';
+  yield group;
 }
 
-/** Each argument is an event's record or its header. */
-function isSameEvent(current: Entry | undefined, old: Entry | undefined): current is Entry {
-  return current !== undefined && old !== undefined && tryParseHeader(current)?.id === tryParseHeader(old)?.id;
+/** Every step reads what is there, so it can be repeated after an unknown outcome. */
+async function retryStep(attempt: () => Promise<void>): Promise<void> {
+  for (let failures = 1; ; failures++) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const mayPass = KvorumError.is(error) && (error.retryable || error.outcome === 'unknown');
+      if (!mayPass || failures === failuresMax) throw error;
+    }
+  }
 }
 
-/** Restores `entry` only while `eventKey` holds the event `old`, which a running trim may delete again. */
-async function putIfEventExists(kv: Kvorum, entry: Entry, eventKey: string, old: Entry | undefined): Promise<void> {
-  const current = await kv.get(eventKey);
-  if (isSameEvent(current, old))
-    await putIfAbsent(kv, entry, { key: eventKey, createRevision: current.createRevision });
+async function applyStep(run: Run, step: UntrimStep): Promise<void> {
+  if (step.kind !== 'part') return restoreRecord(run, step);
+  const { options, result, skipped } = run;
+  const { stream, isLast } = step;
+  const id = `${step.revision} ${stream}`;
+  if (isLast ? skipped.delete(id) : skipped.has(id)) return;
+  if (!isLast) options.partialStreams?.add(stream);
+  const outcome = await restorePart(run, step);
+  const isGivenUp = outcome === 'reused' || outcome === 'deleted';
+  if (isLast || isGivenUp) options.partialStreams?.delete(stream);
+  if (isGivenUp && !isLast) skipped.add(id);
+  if (outcome === 'restored' && isLast) result.streams++;
+  if (outcome === 'deleted') run.deletedStream ??= stream;
+  if (outcome !== 'reused') return;
+  result.reused++;
+  await options.onReused(stream);
 }
 
-async function putIfAbsent(kv: Kvorum, { key, value }: Entry, ...conditions: CompareOptions[]): Promise<boolean> {
+/** Adds a part to the end of its stream. Until its last part, a stream is sealed, so that it is neither read nor appended to. */
+async function restorePart(
+  { kv, keys }: Run,
+  part: StreamPart,
+): Promise<'restored' | 'present' | 'reused' | 'deleted'> {
+  const { stream, events, isLast } = part;
+  const sealKey = keys.streamSealKey(stream);
+  for (;;) {
+    const { tail, isBeingTrimmed } = await readStreamEnd(kv, keys, stream, 1);
+    const [newest] = tail;
+    if (isBeingTrimmed) return 'deleted';
+    const first = newest && (await kv.get(keys.streamEventKey(stream, 1)));
+    if (newest !== undefined && (first === undefined || eventIdOf(first) !== part.firstId)) return 'reused';
+    const version = newest === undefined ? 0 : parseStreamVersion(newest.keyText);
+    const missing = events.filter(({ key }) => parseStreamVersion(key) > version);
+    const [next] = missing;
+    if (next === undefined) return 'present';
+    // The earlier parts were there, so a trim or `discardSealedStream` has deleted from the end.
+    if (version + 1 < parseStreamVersion(events[0]?.key ?? '')) return 'deleted';
+    const compare: CompareOptions[] = [{ key: next.key, exists: false }];
+    if (newest !== undefined) compare.push({ key: newest.key, createRevision: newest.createRevision });
+    const seal: Step = isLast ? { delete: sealKey } : { put: sealKey, value: sealValue };
+    const success = [...missing.map(({ key, value }) => ({ put: key, value })), seal];
+    if ((await kv.txn({ compare, success })).succeeded) return 'restored';
+  }
+}
+
+/** A record that refers to an appended event is restored only while that event is part of a whole stream. */
+async function restoreRecord({ kv, keys, result }: Run, record: LogRecord): Promise<void> {
+  const { target } = record;
+  if (target === undefined) {
+    if (await putIfAbsent(kv, record)) result.events++;
+    return;
+  }
+  const event = await kv.get(keys.streamEventKey(target.stream, target.version));
+  if (event === undefined || eventIdOf(event) !== target.id) return;
+  const isUnsealed = { key: keys.streamSealKey(target.stream), exists: false };
+  await putIfAbsent(kv, record, { key: event.key, createRevision: event.createRevision }, isUnsealed);
+}
+
+async function putIfAbsent(
+  kv: Kvorum,
+  { key, value }: StoredRecord,
+  ...conditions: CompareOptions[]
+): Promise<boolean> {
   return (await kv.txn({ compare: [{ key, exists: false }, ...conditions], success: [{ put: key, value }] })).succeeded;
 }
 

@@ -2,6 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { TransactionScope } from '../../client/index.js';
+import { formatDiscardCommand } from './discard-command.js';
 import { parseStreamVersion, type StreamVersion } from './layout.js';
 import type { LogStore } from './store.js';
 
@@ -21,6 +22,6 @@ export async function readVersionConflict(
   const message =
     seal === undefined
       ? `${call}: the stream ${JSON.stringify(stream)} is at version ${version}, but ${expected} was expected; read it again and retry`
-      : `${call}: the finished stream ${JSON.stringify(stream)} is being deleted; its name can be used again afterwards`;
+      : `${call}: the finished stream ${JSON.stringify(stream)} is being deleted, and its name can be used again afterwards, or it is being restored; if kvorum log untrim has stopped and a rerun cannot complete it, delete the rest with: ${formatDiscardCommand(keys.prefix, stream)}`;
   return new KvorumError('CONFLICT', message, { details: { stream, expected, version } });
 }

@@ -1,4 +1,4 @@
-// `kvorum log retention`, `trim` and `untrim`: set how long a log keeps its events, delete them, and bring them back.
+// `kvorum log retention` and `trim`: set how long a log keeps its events, and delete them.
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
@@ -7,10 +7,8 @@ import { countDue, type DueCounts } from '../../../kit/log/due.js';
 import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
 import { checkRetentionMs, checkWithinKeepMs, writeRetention } from '../../../kit/log/retention-setting.js';
 import { trimAll } from '../../../kit/log/retention.js';
-import { untrim } from '../../../kit/log/untrim.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
-import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
 import { parseMilliseconds, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
 import { writeRow } from './shared.js';
@@ -29,10 +27,6 @@ export function addRetentionCommands(command: (name: string) => Command): void {
   command('trim')
     .description('delete what has expired now, as the processes that use the log do about once a minute')
     .action(trimLog);
-  command('untrim')
-    .description('bring back the events and streams that were deleted, from the history; correct the retention first')
-    .requiredOption('--from <moment>', `a moment before the first deletion: ${momentHelp}`, parseMoment)
-    .action(untrimLog);
 }
 
 function parseRetention(text: string): number {
@@ -61,7 +55,7 @@ function describeRetention(retentionMs: number): string {
   return `for ${formatCount(count, wordByUnit[unit])}`;
 }
 
-function formatCount(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
@@ -73,7 +67,7 @@ function describeDue(due: DueCounts | undefined): string {
   return `${more ? 'at least ' : ''}${counts} are due for deletion now`;
 }
 
-async function readSettings(client: Kvorum, keys: LogKeys): Promise<LogSettings> {
+export async function readSettings(client: Kvorum, keys: LogKeys): Promise<LogSettings> {
   const entry = await client.get(keys.settingsKey);
   if (entry !== undefined) return parseLogSettings(entry);
   throw new NonZeroResultError('keyNotFound', `there is no log below ${keys.prefix}; its first event creates it`);
@@ -127,27 +121,12 @@ async function trimLog(prefix: string, flags: ClientFlags): Promise<void> {
   await writeRow(flags, { remaining }, [`remaining events: ${remaining}`]);
 }
 
-async function untrimLog(prefix: string, flags: ClientFlags & { readonly from: Moment }): Promise<void> {
-  const keys = new LogKeys(prefix);
-  const onReused = (stream: string): Promise<void> =>
-    writeRow(flags, { reusedStream: stream }, [`not restored, because its name is in use again: ${stream}`]);
-  await withClient(flags, async (client) => {
-    await readSettings(client, keys);
-    const from = await findRevision(client, flags.from).catch(throwWithBackupAdvice);
-    const result = await untrim(client, keys, { from, onReused }).catch(throwWithBackupAdvice);
-    const { events, streams, reused } = result;
-    await writeRow(flags, result, [
-      `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
-    ]);
-    const about = await readSettings(client, keys);
-    const due = await tryAdvisoryRead(client, {
-      subject: 'the count of what is due for deletion',
-      read: () => countDue(client, keys, about, retentionMsOf(about)),
-    });
-    if (due !== undefined && due.events + due.streams > 0) {
-      const retention = describeRetention(retentionMsOf(about));
-      printMessage(`warning: the log keeps its events ${retention}, so ${describeDue(due)}`);
-    }
-    if (reused > 0) throw new NonZeroResultError('keysKept', `${formatCount(reused, 'stream')} could not be restored`);
+export async function warnIfDue(client: Kvorum, keys: LogKeys): Promise<void> {
+  const about = await readSettings(client, keys);
+  const due = await tryAdvisoryRead(client, {
+    subject: 'the count of what is due for deletion',
+    read: () => countDue(client, keys, about, retentionMsOf(about)),
   });
+  if (due === undefined || due.events + due.streams === 0) return;
+  printMessage(`warning: the log keeps its events ${describeRetention(retentionMsOf(about))}, so ${describeDue(due)}`);
 }

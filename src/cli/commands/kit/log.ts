@@ -9,6 +9,7 @@ import { tryDecodeUtf8, escapeBytes, bytesToJson } from '../../../base/escapes.j
 import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { integerParser, parseNonEmpty, withClient, type ClientFlags } from '../../terminal/options.js';
 import { addRetentionCommands } from './log-retention.js';
+import { addUntrimCommands } from './log-untrim.js';
 import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 
 interface EventFlags extends ClientFlags {
@@ -52,6 +53,7 @@ export function addLogCommands(program: Command): void {
       await writeRow(flags, { forgotten: follower }, [`forgot ${follower}`]);
     });
   addRetentionCommands(command);
+  addUntrimCommands(command);
 }
 
 function parsePosition(text: string): string {

@@ -1,0 +1,108 @@
+// `kvorum log untrim` and `discard-partial`: bring back what a log's retention has deleted, and give up on a stream that
+// cannot be completed.
+
+import type { Command } from 'commander';
+import { toByteString } from '../../../base/bytes.js';
+import { parseKey } from '../../../base/escapes.js';
+import { KvorumError, type KvorumClient } from '../../../client/index.js';
+import { checkName } from '../../../kit/common/arguments.js';
+import { formatDiscardCommand } from '../../../kit/log/discard-command.js';
+import { LogKeys } from '../../../kit/log/layout.js';
+import { discardSealedStream } from '../../../kit/log/sealed-streams.js';
+import type { UntrimStep } from '../../../kit/log/untrim-plan.js';
+import { untrim, type UntrimResult } from '../../../kit/log/untrim.js';
+import { PlanFile } from '../../../revert/plan-file.js';
+import { spansOfPrefixes } from '../../../revert/plan.js';
+import { quoteForShell, typedConnectionOptions } from '../../terminal/command-text.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
+import { withClient, type ClientFlags } from '../../terminal/options.js';
+import { failOnStdoutWriteError, printMessage } from '../../terminal/output.js';
+import { warnOfInexactTime } from '../inexact-time.js';
+import { formatCount, readSettings, warnIfDue } from './log-retention.js';
+import { parsePrefix, writeRow } from './shared.js';
+
+interface UntrimFlags extends ClientFlags {
+  readonly from: Moment;
+}
+
+/** `command` adds a subcommand whose first argument is the log's prefix. */
+export function addUntrimCommands(command: (name: string) => Command): void {
+  command('untrim')
+    .description('bring back the events and streams that were deleted, from the history; correct the retention first')
+    .requiredOption('--from <moment>', `a moment before the first deletion: ${momentHelp}`, parseMoment)
+    .action(untrimLog);
+  const discard = command('discard-partial')
+    .description('delete a stream that untrim has restored only in part, so that its name can be used again')
+    .argument('<stream>', 'the name of the stream; a whole stream is never deleted', unescapeName)
+    .action(discardPartialStream);
+  discard.registeredArguments[0]?.argParser((text) => parsePrefix(unescapeName(text)));
+}
+
+/** Errors print this command with the escapes of a key, so that any name survives a terminal and a shell. */
+function unescapeName(text: string): string {
+  return Buffer.from(parseKey(text)).toString();
+}
+
+async function untrimLog(prefix: string, flags: UntrimFlags, command: Command): Promise<void> {
+  const keys = new LogKeys(prefix);
+  // A closed pipe must not end the command halfway with exit code 0.
+  failOnStdoutWriteError();
+  await withClient(flags, async (client) => {
+    await readSettings(client, keys);
+    const result = await restoreDeleted(client, keys, flags, typedConnectionOptions(command));
+    const { events, streams, reused } = result;
+    await writeRow(flags, result, [
+      `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
+    ]);
+    await warnIfDue(client, keys);
+    if (reused > 0) throw new NonZeroResultError('keysKept', `${formatCount(reused, 'stream')} could not be restored`);
+  });
+}
+
+async function restoreDeleted(
+  client: KvorumClient,
+  keys: LogKeys,
+  flags: UntrimFlags,
+  connection: readonly string[],
+): Promise<UntrimResult> {
+  const { prefix } = keys;
+  const onReused = (stream: string): Promise<void> =>
+    writeRow(flags, { reusedStream: stream }, [`not restored, because its name is in use again: ${stream}`]);
+  const storage = await PlanFile.create<UntrimStep>();
+  const partialStreams = new Set<string>();
+  try {
+    const from = await findRevision(client, flags.from);
+    const spans = spansOfPrefixes([keys.eventsPrefix, keys.streamsPrefix].map((one) => toByteString(Buffer.from(one))));
+    await warnOfInexactTime(client, spans, { option: '--from', moment: flags.from, revision: from }, 'deletes');
+    const words = ['kvorum', 'log', 'untrim', ...connection, '--from', String(from)];
+    const rerun = [...words, ...(prefix.startsWith('-') ? ['--'] : []), prefix].map(quoteForShell).join(' ');
+    // A duration would mean a later revision in a rerun.
+    if (flags.from instanceof Date) printMessage(`if this stops, complete it while the history lasts with: ${rerun}`);
+    return await untrim(client, keys, { from, storage, partialStreams, onReused });
+  } catch (error) {
+    for (const stream of partialStreams) {
+      const discard = formatDiscardCommand(prefix, stream, connection);
+      printMessage(`a stream may be restored only in part; if a rerun cannot complete it, delete it with: ${discard}`);
+    }
+    if (KvorumError.is(error, 'COMPACTED')) {
+      const discard = formatDiscardCommand(prefix, 'STREAM', connection);
+      printMessage(`nothing was restored; if an earlier run has left a stream partial, delete it with: ${discard}`);
+    }
+    return throwWithBackupAdvice(error);
+  } finally {
+    await storage.close();
+  }
+}
+
+async function discardPartialStream(prefix: string, name: string, flags: ClientFlags): Promise<void> {
+  const [keys, stream] = [new LogKeys(prefix), checkName(name, 'stream')];
+  const { events, state } = await withClient(flags, async (client) => {
+    await readSettings(client, keys);
+    return discardSealedStream(client, keys, stream);
+  });
+  if (state === 'whole')
+    throw new KvorumError('CONFLICT', `the stream ${JSON.stringify(stream)} is not partial, so it was kept`);
+  const text = events > 0 ? `deleted ${formatCount(events, 'event')} of ${stream}` : `no event of ${stream} is left`;
+  await writeRow(flags, { stream, deleted: events }, [text]);
+}
