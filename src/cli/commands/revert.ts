@@ -13,7 +13,8 @@ import { groupOf, prepareRevert, Tally, type PrepareOptions } from '../../revert
 import { RevertStore } from '../../revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../revert/take-back.js';
 import { tryAdvisoryRead } from '../advisory-read.js';
-import { quoteForShell, typedConnectionOptions } from '../terminal/command-text.js';
+import { quoteForShell } from '../../base/shell.js';
+import { typedConnectionOptions } from '../terminal/command-text.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../terminal/moment.js';

@@ -2,8 +2,6 @@
 
 import type { Command } from 'commander';
 
-export { quoteForShell } from '../../base/shell.js';
-
 /** The connection options that were typed, so that a suggested command reaches the same cluster. */
 export function typedConnectionOptions(command: Command): string[] {
   const names = ['endpoints', 'clusterName', 'ca', 'cert', 'key', 'servername', 'timeout'];
