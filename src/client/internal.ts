@@ -27,7 +27,7 @@ export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.j
 export { defaultCallTimeoutMs } from './engine/limits.js';
 export type { PendingRequest, SentRequest } from './engine/pending-request.js';
 export { requestTraits, type EngineCallback, type EngineRequest, type EngineResponses } from './engine/requests.js';
-export { errorFromResponse, retryActionFor } from './engine/retry-policy.js';
+export { errorFromResponse, mayHaveBeenExecuted, retryActionFor } from './engine/retry-policy.js';
 export {
   createRejectedStream,
   validateStreamRequest,

@@ -7,6 +7,7 @@ import { KvorumError } from '../base/errors.js';
 import {
   ClientEngine,
   createRejectedStream,
+  mayHaveBeenExecuted,
   requestTraits,
   type ClientNetwork,
   type ClientNetworkHandler,
@@ -173,18 +174,9 @@ export class GatewayEngine extends ClientEngine {
     return new KvorumError('UNAVAILABLE', warning, { details: { cause: 'UNSUPPORTED' } });
   }
 
-  /**
-   * Treats the session as open after more kinds of rejected first write than a native client does. Many
-   * callers share this engine, and if each invalid first write cost a session, one caller could use up the
-   * connection's quota of new sessions. Assuming wrongly that a session is open is safe: the next write is
-   * rejected without effect, and retried in a new session.
-   */
+  /** Many callers share this engine, so it does not let one caller's invalid writes cost any of its new sessions. */
   protected override isSessionOpenAfter(response: ErrorResponse): boolean {
-    const { code, outcome } = response;
-    return (
-      super.isSessionOpenAfter(response) ||
-      (outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED' || code === 'COMPACTED'))
-    );
+    return super.isSessionOpenAfter(response) || mayHaveBeenExecuted(response);
   }
 
   protected override onWriteStarted(

@@ -45,7 +45,7 @@ export const clientCallMutants: readonly Mutant[] = [
     edits: [
       {
         file: engine,
-        find: 'this.abandonedFirstWrite.trackWrite({ session, connection, requestId })',
+        find: 'this.abandonedFirstWrite.trackWrite({ session, connection, requestId }, this.sessions.isShortOfSessions(this.nowMs()))',
         replace: 'this.sessions.onAbandonedFirstWriteEnd(session, true)',
       },
     ],

@@ -85,7 +85,7 @@ export const gatewayMutants: readonly Mutant[] = [
   {
     id: 'GW8',
     name: "each invalid first write costs one of the principal's sessions",
-    edits: [{ file: 'gateway/engine.ts', find: "code === 'INVALID_ARGUMENT' || ", replace: '' }],
+    edits: [{ file: 'client/engine/retry-policy.ts', find: "code === 'INVALID_ARGUMENT' || ", replace: '' }],
     test: { file: backendTests, name: 'invalid first writes do not use up the sessions of a principal' },
   },
   {

@@ -59,7 +59,7 @@ export const slotMutants: readonly Mutant[] = [
       {
         file: 'client/engine/sessions.ts',
         find: '    this.currentSession = session;\n',
-        replace: '    session.slotClaim = this.last?.slotClaim;\n    this.currentSession = this.last = session;\n',
+        replace: '    session.slotClaim ??= this.last?.slotClaim;\n    this.currentSession = this.last = session;\n',
       },
     ],
   },

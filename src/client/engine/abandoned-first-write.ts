@@ -8,11 +8,10 @@ import type { EngineContext } from './context.js';
 import type { Session } from './session.js';
 import { Timer } from './timer-queue.js';
 
-/**
- * How long to wait for the response before giving up on the session. A node accepts 16 new sessions a minute
- * on one connection, and one session every 4 s stays below that limit.
- */
+/** How long to wait for the response before giving up on the session. */
 const responseWaitMsMax = 4_000;
+/** The same for a client that is short of sessions. It then opens at most four more in a minute (`opening-budget.ts`). */
+const longResponseWaitMsMax = 15_000;
 
 interface AwaitedWrite {
   readonly session: Session;
@@ -33,11 +32,11 @@ export class AbandonedWriteTracker {
     this.timer = new Timer(context.timerQueue, () => this.end(false));
   }
 
-  trackWrite(awaited: AwaitedWrite): void {
+  trackWrite(awaited: AwaitedWrite, isShortOfSessions: boolean): void {
     this.end(false);
     this.awaitedWrite = awaited;
     awaited.connection.awaitsAbandonedWrite = true;
-    this.timer.set(this.context.env.clock.nowMs() + responseWaitMsMax);
+    this.timer.set(this.context.env.clock.nowMs() + (isShortOfSessions ? longResponseWaitMsMax : responseWaitMsMax));
   }
 
   /**

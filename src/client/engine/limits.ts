@@ -47,10 +47,7 @@ export const queuedUpdateCallsMax = 10_000;
  */
 export const idleUpdateQueuesMax = 1_000;
 
-/**
- * The maximum number of sessions that a client has replaced with a newer one and that still have pending
- * writes.
- */
+/** The maximum number of sessions that a client keeps beside its current one. Renewals may add a few. */
 export const retiredSessionsMax = 8;
 
 /** Times end in Ms and are milliseconds. Every field is an integer 1 .. 2^31-1. */

@@ -98,6 +98,11 @@ export function wasExecuted({ code, outcome }: Pick<ErrorResponse, 'code' | 'out
   return outcome === 'none' && (sessionCachedErrorCodes.includes(code) || code === 'TOO_LARGE');
 }
 
+/** Whether this error can come from the state machine, which has then opened the session, or from an earlier check. */
+export function mayHaveBeenExecuted({ code, outcome }: Pick<ErrorResponse, 'code' | 'outcome'>): boolean {
+  return outcome === 'none' && (code === 'INVALID_ARGUMENT' || code === 'DENIED' || code === 'COMPACTED');
+}
+
 /**
  * `mayHaveEffect`: whether any copy of the write may still have effect after this response. Unknown codes are
  * returned to the caller.

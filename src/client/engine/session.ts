@@ -25,8 +25,8 @@ export class Session {
   readonly id: SessionId;
   readonly createdClusterTimeMs: number;
   state: SessionState = 'opening';
-  /** A retired session is given no new writes, except grants and renewals while its successor opens. */
-  isRetired = false;
+  /** Whether its first write is a grant or renewal, whose response needs no read and is therefore not slow. */
+  isOpenedByLeaseWrite = false;
   /**
    * The local send time of the latest write that got a response. The cluster saw the session at that time or
    * later.

@@ -8,7 +8,8 @@
 
 import { assert, assertNever } from '../../base/assert.js';
 import type { SessionId } from '../../kv/commands.js';
-import { retiredSessionsMax } from './limits.js';
+import { defaultClientLimits, retiredSessionsMax } from './limits.js';
+import { OpeningBudget, recentOpeningsMax } from './opening-budget.js';
 import type { PendingRequest } from './pending-request.js';
 import type { EngineResult } from './requests.js';
 import { Session } from './session.js';
@@ -33,8 +34,9 @@ export class Sessions {
   private readonly idleMsMax: number;
   /** New writes go here. Never dead, never retired. */
   private currentSession: Session | undefined;
-  /** Retired sessions whose writes are not all settled. */
+  /** Earlier sessions that have unsettled writes, or that can become current again because they are not idle yet. */
   private readonly retiredSessions = new Set<Session>();
+  private readonly budget = new OpeningBudget();
 
   constructor(createId: () => SessionId, idleMsMax: number) {
     this.createId = createId;
@@ -46,10 +48,19 @@ export class Sessions {
    * cluster time.
    */
   assignSequence(request: PendingRequest, source: ClusterTimeSource, nowMs: number): boolean {
-    const session = this.usableSession(source, nowMs) ?? this.reserveSession(request, nowMs);
+    const session =
+      this.usableSession(source, nowMs) ??
+      this.reserveSession(request, nowMs) ??
+      this.openForRenewal(request, source, nowMs);
     if (session === undefined) return false;
+    if (session.state === 'opening') session.isOpenedByLeaseWrite = request.scheduled.isLease;
     request.setSessionSequence(session, session.takeSequence());
     return true;
+  }
+
+  /** Whether the client has opened so many sessions recently that it must avoid giving one up. */
+  isShortOfSessions(nowMs: number): boolean {
+    return !this.budget.allows('writes', nowMs);
   }
 
   /**
@@ -61,7 +72,7 @@ export class Sessions {
     if (session === undefined) return true;
     if (session.state !== 'dead' && !this.isIdle(session, nowMs)) return false;
     if (session.state !== 'open') this.markExpired(session);
-    this.settle(session, request.sequence);
+    session.settle(request.sequence);
     request.clearSessionSequence();
     return true;
   }
@@ -76,7 +87,7 @@ export class Sessions {
     if (session.isWindowHeldBy(sequence) && !request.mayHaveEffect) {
       request.retry();
       request.clearSessionSequence();
-      this.settle(session, sequence);
+      session.settle(sequence);
       return true;
     }
     // No rate limit applies to a renewal, so one that opened another session would be refused too.
@@ -86,7 +97,7 @@ export class Sessions {
 
   /** Settles a write that only waits for its deadline. The caller must never send it again. */
   onRetriesEnded({ session, sequence }: PendingRequest): void {
-    if (session?.state === 'open') this.settle(session, sequence);
+    if (session?.state === 'open') session.settle(sequence);
     else if (session?.state === 'opening') this.markExpired(session);
   }
 
@@ -94,9 +105,9 @@ export class Sessions {
   replaceRefusedSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
     const session = this.currentSession;
     if (session?.state !== 'opening' || !session.isOldestWriteRefused) return undefined;
-    if (this.retiredSessions.size >= retiredSessionsMax || source.clusterTime(nowMs) === undefined) return undefined;
-    this.retire(session);
-    return this.usableSession(source, nowMs);
+    const replacement = this.open(source, nowMs, retiredSessionsMax);
+    if (replacement !== undefined) replacement.isOpenedByLeaseWrite = true;
+    return replacement;
   }
 
   /** Records the session's short id (its slot), if the response has one. Called before the request completes. */
@@ -105,9 +116,11 @@ export class Sessions {
     if (response.sessionSlot !== undefined) session.recordSlot(response.sessionSlot);
   }
 
-  /** Drops the request's session, which the cluster does not know. */
-  onSessionExpired(request: PendingRequest): void {
-    if (request.session !== undefined) this.markExpired(request.session);
+  /** Drops the request's session, which the cluster does not know, and the unused ones, which it may not know either. */
+  onSessionExpired({ session }: PendingRequest): void {
+    if (session === undefined || session.state === 'dead') return;
+    this.markExpired(session);
+    for (const retired of this.retiredSessions) if (retired.unsettledCount === 0) this.retiredSessions.delete(retired);
   }
 
   /** Ages all sessions by the time for which the machine was suspended. */
@@ -144,7 +157,7 @@ export class Sessions {
       default:
         assertNever(how);
     }
-    this.settle(session, request.sequence);
+    session.settle(request.sequence);
   }
 
   /**
@@ -163,20 +176,54 @@ export class Sessions {
   }
 
   private usableSession(source: ClusterTimeSource, nowMs: number): Session | undefined {
-    let session = this.currentSession;
-    if (session?.state === 'open') {
-      // A refused write frees the window with its next retry. More sessions would only add to the refused load.
-      const replace = this.isIdle(session, nowMs) || (session.isWindowHeldByOldWrite && !session.isOldestWriteRefused);
-      if (!replace) return session.hasCapacity ? session : undefined;
-      if (session.unsettledCount > 0 && this.retiredSessions.size >= retiredSessionsMax) return undefined;
-      this.retire(session);
-      session = undefined;
-    }
+    const current = this.currentSession;
     // A session's first write is sent alone, because later ones would not find the session yet.
-    if (session?.state === 'opening') return undefined;
+    if (current?.state === 'opening') return current.isOldestWriteRefused ? undefined : this.findSpare(nowMs);
+    const isLive = current !== undefined && !this.isIdle(current, nowMs);
+    if (isLive && current.hasCapacity) return current;
+    // A refused write frees the window with its next retry. More sessions would only add to the refused load.
+    if (isLive && (!current.isWindowHeldByOldWrite || current.isOldestWriteRefused)) return undefined;
+    const spare = this.findSpare(nowMs);
+    if (spare !== undefined) return this.makeCurrent(spare);
+    return isLive && this.isShortOfSessions(nowMs) ? undefined : this.open(source, nowMs, retiredSessionsMax);
+  }
+
+  /** A retired session whose window has moved on. Going back to it costs neither a round trip nor a new session. */
+  private findSpare(nowMs: number): Session | undefined {
+    for (const session of this.retiredSessions) {
+      const isUsable = session.state === 'open' && session.hasCapacity && !session.isOldestWriteRefused;
+      if (isUsable && !this.isIdle(session, nowMs)) return session;
+    }
+    return undefined;
+  }
+
+  /** A session for a renewal that found none, because another kind of write has had no response for long. */
+  private openForRenewal({ scheduled }: PendingRequest, source: ClusterTimeSource, nowMs: number): Session | undefined {
+    const current = this.currentSession;
+    if (!scheduled.isUrgentRenewal || current === undefined || !this.budget.allows('renewals', nowMs)) return undefined;
+    const isHeld =
+      current.state === 'opening'
+        ? !current.isOpenedByLeaseWrite
+        : current.isWindowHeldByOldWrite || this.isIdle(current, nowMs);
+    return isHeld ? this.open(source, nowMs, recentOpeningsMax.renewals) : undefined;
+  }
+
+  private open(source: ClusterTimeSource, nowMs: number, retiredMax: number): Session | undefined {
+    for (const session of this.retiredSessions)
+      if (session.unsettledCount === 0 && this.isIdle(session, nowMs)) this.retiredSessions.delete(session);
+    const current = this.currentSession;
+    const mustKeepCurrent = current !== undefined && (current.unsettledCount > 0 || current.state === 'opening');
+    if (mustKeepCurrent && this.retiredSessions.size >= retiredMax) return undefined;
     const clusterTimeMs = source.clusterTime(nowMs);
     if (clusterTimeMs === undefined) return undefined;
-    session = new Session(this.createId(), clusterTimeMs, nowMs);
+    if (!mustKeepCurrent) this.currentSession = undefined;
+    this.budget.record(nowMs);
+    return this.makeCurrent(new Session(this.createId(), clusterTimeMs, nowMs));
+  }
+
+  private makeCurrent(session: Session): Session {
+    this.retiredSessions.delete(session);
+    if (this.currentSession !== undefined) this.retiredSessions.add(this.currentSession);
     this.currentSession = session;
     return session;
   }
@@ -193,23 +240,14 @@ export class Sessions {
   }
 
   private isIdle(session: Session, nowMs: number): boolean {
-    return nowMs - session.lastAckedWriteSentAtMs > this.idleMsMax;
-  }
-
-  private retire(session: Session): void {
-    session.isRetired = true;
-    if (this.currentSession === session) this.currentSession = undefined;
-    if (session.unsettledCount > 0) this.retiredSessions.add(session);
+    const idleMs = nowMs - session.lastAckedWriteSentAtMs;
+    // A short `sessionIdleMs` must not use up the sessions that the node allows.
+    return idleMs > this.idleMsMax && (idleMs > defaultClientLimits.sessionIdleMs || !this.isShortOfSessions(nowMs));
   }
 
   private markExpired(session: Session): void {
     session.state = 'dead';
     if (this.currentSession === session) this.currentSession = undefined;
     this.retiredSessions.delete(session);
-  }
-
-  private settle(session: Session, sequence: number): void {
-    session.settle(sequence);
-    if (session.isRetired && session.unsettledCount === 0) this.retiredSessions.delete(session);
   }
 }

@@ -7,7 +7,7 @@ import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type SessionId } from '../../kv/commands.js';
 import type { Caller } from './caller.js';
 
-/** A client normally opens one session, and another only when that one expires or gets stuck. */
+/** A client normally opens one session. `client/engine/opening-budget.ts` relies on this number, so it must not shrink. */
 export const sessionsPerConnectionMax = 16;
 
 export interface SessionLimiterOptions {
