@@ -69,6 +69,33 @@ describe('reads on a slow store', () => {
     expect(found).toEqual(expected);
   });
 
+  test('the response to a transaction fetches its keys in batches', () => {
+    const success = Array.from({ length: 600 }, (_, at): TransactionStep => ({
+      kind: at % 2 ? 'get' : 'delete',
+      key: `k${at}`,
+    }));
+    const [expected, found] = (['none', 'both'] as const).map((slowDatabases) => {
+      const world = new HeavyWorld(0);
+      for (let at = 0; at < 600; at++) world.apply(command(put(`k${at}`, `${at}`), at + 1));
+      const write = command({ kind: 'transaction', compare: [], success, failure: [] }, 601) as ClientCommand;
+      const entry = { index: 601, term: 1, times: { clusterTimeMs: 0, wallTimeMs: 0 }, commands: [write] };
+      while (world.machine.applyEntry(entry).kind === 'more');
+      world.settleStore();
+      world.store.slowDatabases = slowDatabases;
+      const caller = new FakeCaller();
+      world.requests.respondToWrite(
+        { caller, requestId: 1, encodedCommand: new Uint8Array(0), command: write, arrivedMs: 0, timeoutMs: 10_000 },
+        { code: 'OK', revision: 601, count: 300, path: '\x01' },
+      );
+      world.ticks(40);
+      expect(world.store.blockedReadCount).toBe(0);
+      expect(world.store.fetches).toBeLessThan(100);
+      return caller.responses;
+    });
+    expect(expected).toMatchObject([{ results: { length: 600, 0: { count: 1 } } }]);
+    expect(found).toEqual(expected);
+  });
+
   test('a cached get does not wait for the gets before it', () => {
     const world = readWorld('both', 1_000_000);
     const caller = new FakeCaller();

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import type { CachedResult, TransactionOperation } from '../../kv/commands.js';
 import { allSteps } from '../../kv/operations/transactions/walk.js';
-import type { Throttle, RangeQuery, StateMachine } from '../../kv/state-machine.js';
+import type { Throttle, RangePage, RangeQuery, StateMachine } from '../../kv/state-machine.js';
 import {
   readStepResults,
   readTransaction,
@@ -18,6 +18,7 @@ import type { ReadTransactionRequest } from '../../wire/clients/requests.js';
 import { decodeTransaction } from '../../wire/commands/transactions.js';
 import type { ResponseFrame, Caller } from './caller.js';
 import type { HeavyRead } from './heavy-reads.js';
+import { KeyPrefetcher } from './key-prefetcher.js';
 
 export interface TransactionResponsesOptions {
   readonly stateMachine: StateMachine;
@@ -68,7 +69,7 @@ export class TransactionResponses {
       deliver(isGone ? undefined : error, { kind: 'transacted', requestId, revision, path, results });
     };
     try {
-      this.driveReads(requester, deadlineMs, reading, finish);
+      this.driveReads(requester, deadlineMs, operation, reading, finish);
     } catch (error) {
       if (!KvorumError.is(error, 'COMPACTED')) throw error;
       finish(error);
@@ -97,7 +98,7 @@ export class TransactionResponses {
     const begin = (): void => {
       const revision = frame.revision === 0 ? this.options.stateMachine.revision : frame.revision;
       const reading = readTransaction(operation, revision, this.options.tryReadSync);
-      this.driveReads(requester, deadlineMs, reading, (error, done) => {
+      this.driveReads(requester, deadlineMs, operation, reading, (error, done) => {
         // The client asked for the latest revision, so start over if the one picked was compacted meanwhile.
         if (frame.revision === 0 && KvorumError.is(error, 'COMPACTED')) {
           begin();
@@ -114,6 +115,7 @@ export class TransactionResponses {
   private driveReads<T>(
     { caller, requestId }: ResponseTarget,
     deadlineMs: number,
+    operation: TransactionOperation,
     reading: ReadCoroutine<T>,
     deliver: (error: Error | undefined, result?: T) => void,
   ): void {
@@ -123,34 +125,30 @@ export class TransactionResponses {
       return;
     }
     const begin = (throttle: Throttle, ended: () => void): void => {
+      const { stateMachine } = this.options;
+      const prefetcher = new KeyPrefetcher(stateMachine, operation, throttle);
       const end = (error: Error | undefined, result?: T): void => {
+        prefetcher.close();
         if (!this.options.isHalted()) deliver(error, result);
         ended();
       };
-      const advance = (step: ReadIteratorResult<T>): void => {
-        if (step.done === true) {
-          end(undefined, step.value);
-          return;
+      const onPage = (error: Error | undefined, page: RangePage): void => {
+        if (error !== undefined) return end(error);
+        let next: ReadIteratorResult<T>;
+        try {
+          next = reading.next(page);
+        } catch (failure) {
+          if (!KvorumError.is(failure)) throw failure;
+          return end(failure);
         }
-        this.options.stateMachine.range(
-          step.value,
-          (error, page) => {
-            if (error !== undefined) {
-              end(error);
-              return;
-            }
-            let next: ReadIteratorResult<T>;
-            try {
-              next = reading.next(page);
-            } catch (failure) {
-              if (!KvorumError.is(failure)) throw failure;
-              end(failure);
-              return;
-            }
-            advance(next);
-          },
-          throttle,
-        );
+        advance(next);
+      };
+      const advance = (step: ReadIteratorResult<T>): void => {
+        if (step.done === true) return end(undefined, step.value);
+        prefetcher.fetchAfter(step.value, (error) => {
+          if (error !== undefined) end(error);
+          else stateMachine.range(step.value, onPage, throttle);
+        });
       };
       advance(first);
     };
