@@ -79,7 +79,14 @@ const gauges: readonly KitGauge[] = [
     help: '1 if the queue is paused.',
     read: ({ isPaused }) => (isPaused === undefined ? undefined : Number(isPaused)),
   },
+  {
+    name: 'retention_overdue_seconds',
+    help: 'How long ago the oldest stored event or finished stream of a log expired.',
+    read: ({ retentionOverdueMs }) => retentionOverdueMs && retentionOverdueMs / 1_000,
+  },
 ];
+
+const retentionCauses = ['follower', 'slow', 'unused'] as const;
 
 type Sample = readonly [labels: Readonly<Record<string, string>>, value: number | undefined];
 
@@ -91,6 +98,14 @@ export function formatKitMetrics({ summaries, unreadable }: KitOverview): string
         : [[{ ...labelsOf(summary), figure: name }, Number(summary.truncated.includes(figure))]],
     ),
   );
+  const retention = summaries
+    .filter(({ retentionOverdueMs }) => retentionOverdueMs !== undefined)
+    .flatMap((summary) =>
+      retentionCauses.map((cause): Sample => [
+        { ...labelsOf(summary), cause },
+        Number(summary.retentionBehind?.cause === cause),
+      ]),
+    );
   const readability = [
     ...summaries.map(({ prefix }): Sample => [{ prefix }, 1]),
     ...unreadable.map(({ prefix }): Sample => [{ prefix }, 0]),
@@ -102,6 +117,11 @@ export function formatKitMetrics({ summaries, unreadable }: KitOverview): string
         help,
         summaries.map((summary) => [labelsOf(summary), read(summary)]),
       ),
+    ),
+    formatGauge(
+      'retention_behind',
+      '1 if the retention of a log is more than five minutes overdue for this cause.',
+      retention,
     ),
     formatGauge('truncated', '1 if a limit cut the figure short, so that its true value may be higher.', truncation),
     formatGauge('readable', '0 if the prefix could not be read. It then has no other series.', readability),

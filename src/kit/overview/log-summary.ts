@@ -1,9 +1,10 @@
-// Computes the overview's statistics for one event log, from the reports of its followers.
+// Computes the overview's statistics for one event log, from the reports of its followers and the state of its retention.
 
 import type { Kvorum } from '../../client/index.js';
 import { listCursors } from '../log/cursors.js';
 import { readFollowerReport } from '../log/inspect.js';
-import { LogKeys, parseEvent, parseLogSettings } from '../log/layout.js';
+import { LogKeys, parseEvent, parseLogSettings, type LogSettings } from '../log/layout.js';
+import { measureRetentionLag } from './retention-lag.js';
 import type { KitSummary } from './types.js';
 
 const followersMax = 50;
@@ -14,7 +15,7 @@ export interface LogSummary {
   readonly queuePrefixes: readonly string[];
 }
 
-export async function summarizeLog(kv: Kvorum, prefix: string, nowMs: number): Promise<LogSummary> {
+export async function summarizeLog(kv: Kvorum, prefix: string, about: LogSettings, nowMs: number): Promise<LogSummary> {
   const keys = new LogKeys(prefix);
   const cursors = [...(await listCursors(kv, keys, { namesMax: followersMax + 1 }))];
   const reports = await Promise.all(
@@ -24,8 +25,13 @@ export async function summarizeLog(kv: Kvorum, prefix: string, nowMs: number): P
         kind === 'forgotten' ? [] : [readFollowerReport(kv, keys, name, { kind, ...cursor })],
       ),
   );
-  const [slowestPosition] = reports.flatMap(({ lag, position }) => (lag > 0 ? [position] : [])).sort();
-  const oldestMs = slowestPosition === undefined ? undefined : await readNextEventTimeMs(kv, keys, slowestPosition);
+  const [slowestFollower] = reports
+    .filter(({ lag }) => lag > 0)
+    .sort((a, b) => Number(a.position > b.position) - Number(a.position < b.position));
+  const [oldestMs, retentionLag] = await Promise.all([
+    slowestFollower && readNextEventTimeMs(kv, keys, slowestFollower.position),
+    measureRetentionLag(kv, { keys, about, slowestFollower }, nowMs),
+  ]);
   const summary: KitSummary = {
     kind: 'log',
     prefix,
@@ -33,6 +39,7 @@ export async function summarizeLog(kv: Kvorum, prefix: string, nowMs: number): P
     blocked: reports.filter(({ blocked }) => blocked !== undefined).length,
     oldestReadyAgeMs: Math.max(0, Math.floor(nowMs - (oldestMs ?? nowMs))),
     workers: reports.filter(({ isActive }) => isActive).length,
+    ...retentionLag,
     truncated: cursors.length > followersMax ? ['ready', 'blocked', 'oldestReadyAgeMs', 'workers'] : [],
   };
   const queuePrefixes = reports.flatMap(({ kind, name }) => (kind === 'on' ? [keys.followerPrefix(name)] : []));

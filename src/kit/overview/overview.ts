@@ -5,7 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { checkPrefix } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { LogKeys } from '../log/layout.js';
+import { LogKeys, parseLogSettings } from '../log/layout.js';
 import { summarizeLog } from './log-summary.js';
 import { summarizeQueue } from './queue-summary.js';
 import type { KitOverview, KitSummary, UnreadablePrefix } from './types.js';
@@ -44,8 +44,9 @@ export async function readOverview(kv: Kvorum, prefixes: readonly string[]): Pro
 
   const [givenQueues, followerQueues]: [string[], string[]] = [[], []];
   await forEachPrefix(given, async (prefix) => {
-    if ((await kv.get(new LogKeys(prefix).settingsKey)) === undefined) return void givenQueues.push(prefix);
-    const { summary, queuePrefixes } = await summarizeLog(kv, prefix, clock.wallMs());
+    const settings = await kv.get(new LogKeys(prefix).settingsKey);
+    if (settings === undefined) return void givenQueues.push(prefix);
+    const { summary, queuePrefixes } = await summarizeLog(kv, prefix, parseLogSettings(settings), clock.wallMs());
     summaries.push(summary);
     followerQueues.push(...queuePrefixes);
   });

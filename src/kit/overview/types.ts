@@ -12,6 +12,17 @@ export type TruncatedFigure =
   | 'oldestWaitingAgeMs'
   | 'busyKeyAgeMs';
 
+/** Why a log still has what expired more than five minutes ago. */
+export interface RetentionBehind {
+  /**
+   * `follower`: a follower has not handled it. `slow`: the log is written, but trims are slower or do not run. `unused`: no
+   * event was written for five minutes, so no process may be left to trim, and the log does not grow.
+   */
+  readonly cause: 'follower' | 'slow' | 'unused';
+  /** The name of that follower. */
+  readonly follower?: string;
+}
+
 /** The statistics of one task queue or event log. Those that do not apply to a log are absent. */
 export interface KitSummary {
   readonly kind: 'queue' | 'log';
@@ -40,6 +51,9 @@ export interface KitSummary {
   /** The live workers. For a log, the followers that have a live process. */
   readonly workers: number;
   readonly isPaused?: boolean;
+  /** For a log with a retention: how long ago its oldest stored event or finished stream expired. 0 if none has. */
+  readonly retentionOverdueMs?: number;
+  readonly retentionBehind?: RetentionBehind;
   /** The statistics that were cut short. Their true values may be higher. */
   readonly truncated: readonly TruncatedFigure[];
 }

@@ -6,6 +6,7 @@ import { KvorumError, type Kvorum } from '../../../client/index.js';
 import { createKeyTree } from '../../../kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../kit/overview/discovery.js';
 import { overviewPrefixesMax, readOverview } from '../../../kit/overview/overview.js';
+import { explainRetentionBehind } from '../../../kit/overview/retention-lag.js';
 import type { KitOverview, KitSummary, TruncatedFigure } from '../../../kit/overview/types.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../../terminal/options.js';
@@ -53,12 +54,20 @@ async function printOverview(given: readonly string[], flags: ClientFlags): Prom
     else if (unreadable.length === 0) printMessage('no task queues or logs were found');
     if (summaries.some(({ truncated }) => truncated.length > 0))
       printMessage('a figure with + was cut short, and may be higher');
+    summaries.forEach(warnIfRetentionIsBehind);
     if (more) printMessage('some directories were not searched; give the prefixes of their queues and logs');
     for (const { prefix, message } of unreadable) printMessage(escapeControls(`${prefix}: ${message}`));
   }
   if (unreadable.length === 0) return;
   const kind = unreadable.every(({ code }) => code === 'DENIED') ? 'denied' : 'failure';
   throw new NonZeroResultError(kind, `${unreadable.length} of the prefixes could not be read`);
+}
+
+function warnIfRetentionIsBehind({ prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary): void {
+  if (retentionBehind === undefined) return;
+  const { reason, advice } = explainRetentionBehind(prefix, retentionBehind);
+  const age = formatAge(retentionOverdueMs);
+  printMessage(escapeControls(`warning: ${prefix} still has events that expired ${age} ago: ${reason}; ${advice}`));
 }
 
 async function findPrefixes(client: Kvorum): Promise<{ prefixes: string[]; more: boolean }> {

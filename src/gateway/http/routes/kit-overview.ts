@@ -35,6 +35,13 @@ const summarySchema = openApiComponent(
     overdueSchedules: countSchema.optional().describe('Schedules whose time passed more than a minute ago.'),
     workers: countSchema.describe('Live workers. For a log, followers that have a live process.'),
     isPaused: z.boolean().optional(),
+    retentionOverdueMs: countSchema
+      .optional()
+      .describe('How long ago the oldest stored event or finished stream expired.'),
+    retentionBehind: z
+      .object({ cause: z.enum(['follower', 'slow', 'unused']), follower: z.string().optional() })
+      .optional()
+      .describe('Why the retention of a log is more than five minutes overdue.'),
     truncated: z.array(z.string()).describe('The fields that were cut short. Their true values may be higher.'),
   }),
 );

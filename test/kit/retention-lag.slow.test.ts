@@ -1,0 +1,68 @@
+// What the overview and the metrics report of a log whose expired events are not deleted.
+
+import { expect, test } from 'vitest';
+import type { Kvorum } from '../../src/client/index.js';
+import { formatKitMetrics } from '../../src/gateway/http/kit-metrics.js';
+import { log } from '../../src/kit/index.js';
+import { readOverview, type KitSummary } from '../../src/kit/internal.js';
+import { encodeEvent, LogKeys } from '../../src/kit/log/layout.js';
+import { trimAll } from '../../src/kit/log/retention.js';
+import type { TestCluster } from '../../src/sim/index.js';
+import { added, dayMs, fresh, schemas, withNode } from './log-fixture.js';
+
+const keys = new LogKeys('log/');
+const hourMs = 3_600_000;
+const summaryOf = async (kv: Kvorum): Promise<KitSummary | undefined> =>
+  (await readOverview(kv, [keys.prefix])).summaries[0];
+
+/** Leaves a record that expired an hour ago, and no process that trims. */
+async function leaveOverdue(cluster: TestCluster, record: string): Promise<void> {
+  const kv = cluster.client();
+  const events = log(kv, keys.prefix, schemas);
+  await events.setRetention(dayMs);
+  await kv.batch([{ putStamped: keys.eventsPrefix, value: 'corrupt' }]);
+  if (record === 'event') await events.publish(added(1));
+  else {
+    await events.append('a', [added(1)], fresh);
+    // A trim passes the header of a stream that is not finished, and the header then counts no longer.
+    await cluster.skip(2 * dayMs);
+    await trimAll(kv, keys);
+    await events.finish('a', { expected: 1 });
+  }
+  await kv.close();
+  await cluster.skip(dayMs + hourMs);
+}
+
+test.for(['event', 'finished stream'])('an expired %s is overdue until it is trimmed', (record) =>
+  withNode(async (kv, cluster) => {
+    await leaveOverdue(cluster, record);
+    const summary = await summaryOf(kv);
+    expect(Math.abs((summary?.retentionOverdueMs ?? 0) - hourMs)).toBeLessThan(5_000);
+    expect(summary?.retentionBehind).toEqual({ cause: 'unused' });
+    await trimAll(kv, keys);
+    await log(kv, keys.prefix, schemas).publish(added(2));
+    expect(await summaryOf(kv)).toMatchObject({ retentionOverdueMs: 0 });
+  }),
+);
+
+test('a log that keeps growing is reported with the cause', () =>
+  withNode(async (kv, cluster) => {
+    await leaveOverdue(cluster, 'event');
+    const value = encodeEvent({ id: 'new', type: 'Added', timeMs: kv.clock.wallMs() });
+    await kv.batch([{ putStamped: keys.eventsPrefix, value }]);
+    expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'slow' });
+    await kv.put(keys.cursorKey('mail'), JSON.stringify({ kind: 'follow', position: '', types: [] }));
+    await kv.delete((await kv.range({ prefix: keys.eventsPrefix, limit: 1 }).all())[0]?.key ?? '');
+    expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'follower', follower: 'mail' });
+    const metrics = formatKitMetrics(await readOverview(kv, [keys.prefix]));
+    expect(metrics).toMatch(/^kvorum_kit_retention_overdue_seconds\{kind="log",prefix="log\/"\} 360\d/m);
+    expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="follower"} 1\n');
+    expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="slow"} 0\n');
+  }));
+
+test('a log without a retention is never overdue', () =>
+  withNode(async (kv, cluster) => {
+    await log(kv, keys.prefix, schemas).publish(added(1));
+    await cluster.skip(2 * dayMs);
+    expect(await summaryOf(kv)).not.toHaveProperty('retentionOverdueMs');
+  }));
