@@ -46,6 +46,18 @@ function traceSourceOf({ parameters, request }: TracedRouteContext): TraceSource
   return () => (parameters.trace === true ? parseTraceContext(request.headers) : undefined);
 }
 
+/** For each node, the prefixes that a request is trimming. */
+const trimmingPrefixesByBackend = new WeakMap<object, Set<string>>();
+
+/** Only one of several concurrent trims could commit, and each would read a whole batch first. */
+async function trimUnlessRunning({ backend }: TracedRouteContext, client: KvorumClient, keys: LogKeys): Promise<void> {
+  const prefixes = trimmingPrefixesByBackend.get(backend) ?? new Set<string>();
+  if (prefixes.has(keys.prefix)) return;
+  trimmingPrefixesByBackend.set(backend, prefixes.add(keys.prefix));
+  await trim(client, keys).catch(() => undefined);
+  prefixes.delete(keys.prefix);
+}
+
 export interface PublishEventRequest {
   readonly type: string;
   readonly data: unknown;
@@ -78,7 +90,7 @@ export function publishEvent(
     const about = parseLogSettings(settings);
     const store = new LogStore(kv, keys, formats, about.keepMs);
     store.acceptSettings(about);
-    if (store.needsTrimming && kv.clock.random() < logTrimProbability) await trim(client, keys).catch(() => undefined);
+    if (store.needsTrimming && kv.clock.random() < logTrimProbability) await trimUnlessRunning(context, client, keys);
     if (stream !== undefined && expected !== undefined) {
       const append = prepareAppend(store, [stream, [event], { expected }], undefined, traceSourceOf(context));
       respondWith({ id: assertDefined(append.ids[0], 'the id of the event'), streamVersion: append.newVersion });

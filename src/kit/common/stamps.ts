@@ -18,6 +18,17 @@ export function stampRevision(stamp: string): number {
   return Number.parseInt(stamp.slice(0, revisionDigits), 16);
 }
 
+/** How many keys the commit had changed before it wrote the stamped one. */
+export function stampIndex(stamp: string): number {
+  return Number.parseInt(stamp.slice(revisionDigits), 16);
+}
+
+export function buildStamp(revision: number, index: number): string {
+  return (
+    revision.toString(16).padStart(revisionDigits, '0') + index.toString(16).padStart(stampLength - revisionDigits, '0')
+  );
+}
+
 /** A stamp that sorts after all those of `revision`, and before those of later revisions. */
 export function stampAfterRevision(revision: number): string {
   return revision.toString(16).padStart(revisionDigits, '0').padEnd(stampLength, 'f');

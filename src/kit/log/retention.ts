@@ -6,13 +6,17 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { sleepUnlessAborted } from '../common/backoff.js';
 import { ClusterClock } from '../common/cluster-clock.js';
+import { isTransient } from '../common/commit.js';
 import { needsTrimming, parseLogSettings, retentionMsOf, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
 import { trimPublishedEvents } from './trim-events.js';
-import type { TrimOutcome, TrimRound } from './trim-round.js';
+import type { TrimChain, TrimOutcome, TrimRound } from './trim-round.js';
 import { trimFinishedStreams } from './trim-streams.js';
 
 const trimIntervalMsMax = 60_000;
+const retryMsMax = 2_000;
+/** How long the rounds of a `TrimChain` rely on one reading of the cursors. */
+const chainMsMax = 5_000;
 
 /** For each client, the prefixes that it is trimming, and whether each was used since its last round began. */
 const trimmingPrefixesByClient = new WeakMap<Kvorum['clock'], Map<string, boolean>>();
@@ -38,10 +42,13 @@ export function startTrimming(store: LogStore): void {
 
 async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise<void> {
   const { kv, keys, keepMs = Infinity } = store;
-  while (await sleepUnlessAborted(kv.clock, Math.min(keepMs, trimIntervalMsMax) * (0.5 + kv.clock.random() / 2))) {
+  const intervalMs = Math.min(keepMs, trimIntervalMsMax);
+  let retryMs = Infinity;
+  while (await sleepUnlessAborted(kv.clock, Math.min(retryMs, intervalMs) * (0.5 + kv.clock.random() / 2))) {
     logs.set(keys.prefix, false);
     try {
       const outcome = await trimAll(kv, keys);
+      retryMs = Infinity;
       // A restore can remove the settings key (`about`). Running publishers check that key only once and
       // would not notice, so it is created again here.
       if (outcome === 'unconfigured') await store.createSettingsIfMissing();
@@ -50,29 +57,35 @@ async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise
       // A consumer may lack write permission on the log. It then stops, and leaves trimming to the
       // publishers.
       if (KvorumError.is(error, 'DENIED')) break;
+      // Requests time out when the cluster is busy, which is also when the log grows fastest.
+      retryMs = isTransient(error) ? retryMsMax : Infinity;
     }
   }
   logs.delete(keys.prefix);
 }
 
 /** Deletes one batch each of the finished streams and the published events that have expired. */
-export async function trim(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
-  const round = await beginRound(kv, keys);
+export async function trim(kv: Kvorum, keys: LogKeys, chain: TrimChain = {}): Promise<TrimOutcome> {
+  const round = await beginRound(kv, keys, chain);
   if (typeof round === 'string') return round;
   const streams = round.about.keepMs === undefined ? await trimFinishedStreams(round) : 'empty';
-  const next = streams === 'trimmed' ? await beginRound(kv, keys) : round;
+  const next = streams === 'trimmed' ? await beginRound(kv, keys, chain) : round;
   const events = typeof next === 'string' ? next : await trimPublishedEvents(next);
   return streams === 'empty' || events === 'trimmed' ? events : streams;
 }
 
 /** Trims until nothing more has expired, or another process has trimmed first. */
 export async function trimAll(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
-  let outcome = await trim(kv, keys);
-  while (outcome === 'trimmed') outcome = await trim(kv, keys);
-  return outcome;
+  for (;;) {
+    const [chain, untilMs] = [{}, kv.clock.nowMs() + chainMsMax];
+    let outcome = await trim(kv, keys, chain);
+    // A later round may wait only because it does not know that the followers have advanced.
+    if (outcome !== 'trimmed') return outcome;
+    while (outcome === 'trimmed' && kv.clock.nowMs() < untilMs) outcome = await trim(kv, keys, chain);
+  }
 }
 
-async function beginRound(kv: Kvorum, keys: LogKeys): Promise<TrimRound | TrimOutcome> {
+async function beginRound(kv: Kvorum, keys: LogKeys, chain: TrimChain): Promise<TrimRound | TrimOutcome> {
   const { entry, revision } = await kv.getWithRevision(keys.settingsKey);
   if (entry === undefined) {
     const events = await kv.range({ prefix: keys.eventsPrefix, limit: 1, keysOnly: true }).all();
@@ -84,7 +97,9 @@ async function beginRound(kv: Kvorum, keys: LogKeys): Promise<TrimRound | TrimOu
   await clock.sync();
   const { earlierMs, laterMs } = clock.bounds();
   const oldMs = earlierMs - retentionMsOf(about);
-  return { kv, keys, about, aboutRevision: entry.modRevision, revision, nowMs: laterMs, oldMs };
+  if (chain.aboutRevision !== entry.modRevision) chain.followerProgress = undefined;
+  chain.aboutRevision = entry.modRevision;
+  return { kv, keys, about, aboutRevision: entry.modRevision, revision, nowMs: laterMs, oldMs, chain };
 }
 
 /**

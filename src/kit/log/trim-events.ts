@@ -3,19 +3,37 @@
 
 import type { Entry, Step } from '../../client/index.js';
 import { readPages } from '../common/pages.js';
-import { extractStamp, stampAfterRevision } from '../common/stamps.js';
+import { extractStamp, stampAfterRevision, stampRevision } from '../common/stamps.js';
 import { trimmedPosition, tryParseHeader, type LogSettings } from './layout.js';
-import { clockSkewMsMax, commitTrim, readFollowerProgress, type TrimOutcome, type TrimRound } from './trim-round.js';
+import { concurrentReadsMax, pageEntriesMax, withReadSlot } from './trim-reads.js';
+import {
+  batchKeyBytesMax,
+  batchKeysMax,
+  clockSkewMsMax,
+  commitTrim,
+  isCheapToDeleteByKey,
+  readFollowerProgress,
+  type TrimOutcome,
+  type TrimRound,
+} from './trim-round.js';
 
-/** The most events that one transaction deletes. */
-const trimEventsMax = 5_000;
-const trimKeyBytesMax = 1_000_000;
+interface KeyRange {
+  readonly start: string;
+  readonly end: string;
+}
 
 interface DatedEvent {
   readonly key: string;
   /** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
   readonly timeMs: number | undefined;
   readonly isInStream: boolean;
+  readonly isSmall: boolean;
+}
+
+interface ExpiredPart {
+  readonly events: DatedEvent[];
+  /** Whether these are all events of the part's range. */
+  readonly isWhole: boolean;
 }
 
 /** Deletes one batch. */
@@ -41,29 +59,64 @@ export async function trimPublishedEvents(round: TrimRound): Promise<TrimOutcome
   if (hasPassedStreams || deletes.length < expired.length)
     return commitTrim(round, { scanned: extractStamp(lastKey) }, { compare, success: deletes });
   // The quota credits only the deletion of a single key, which pays for the growth of the settings.
-  const success = [{ delete: lastKey }, { delete: { start: range.start, end: lastKey } }];
+  const asRange = [{ delete: lastKey }, { delete: { start: range.start, end: lastKey } }];
+  const success = expired.every(({ isSmall }) => isSmall) ? deletes : asRange;
   return commitTrim(round, { floor: extractStamp(lastKey) }, { compare, success });
 }
 
-async function readExpiredEvents(
-  { kv, about, oldMs }: TrimRound,
-  range: { readonly start: string; readonly end: string },
-): Promise<DatedEvent[]> {
-  const expired: DatedEvent[] = [];
-  for await (const page of readPages(kv, range)) {
-    for (const entry of page) {
-      const event = dateEvent(entry, about);
-      const isFull = expired.length >= Math.min(trimEventsMax, trimKeyBytesMax / entry.key.length);
-      if (isFull || (event.timeMs ?? -Infinity) > oldMs) return expired;
-      expired.push(event);
-    }
+/**
+ * Returns the expired events at the start of the range, without a gap. Reading one page after another is slower than
+ * busy publishers, so the first page shows how many revisions a batch spans, and the rest is read in parallel parts.
+ */
+async function readExpiredEvents(round: TrimRound, range: KeyRange): Promise<DatedEvent[]> {
+  const { eventsPrefix } = round.keys;
+  const keyBytes = Buffer.byteLength(eventsPrefix + stampAfterRevision(0));
+  const countMax = Math.min(batchKeysMax, Math.floor(batchKeyBytesMax / keyBytes));
+  const { events: expired } = await readExpiredPart(round, range, pageEntriesMax);
+  const [first, last] = [expired[0], expired[pageEntriesMax - 1]];
+  if (first === undefined || last === undefined) return expired;
+  const partCount = Math.ceil((countMax - expired.length) / concurrentReadsMax);
+  const lastRevision = stampRevision(extractStamp(last.key));
+  const revisionsPerEvent = (lastRevision - stampRevision(extractStamp(first.key)) + 1) / expired.length;
+  const parts: Promise<ExpiredPart>[] = [];
+  for (let start = `${last.key}\0`; start !== range.end;) {
+    const number = parts.length + 1;
+    const endRevision = lastRevision + number * Math.ceil(partCount * revisionsPerEvent);
+    const cut = eventsPrefix + stampAfterRevision(endRevision);
+    const isLast = number === concurrentReadsMax || cut >= range.end;
+    const end = isLast ? range.end : cut;
+    parts.push(readExpiredPart(round, { start, end }, isLast ? partCount : countMax - expired.length));
+    start = end;
   }
-  return expired;
+  for (const { events, isWhole } of await Promise.all(parts)) {
+    expired.push(...events);
+    if (!isWhole) break;
+  }
+  return expired.slice(0, countMax);
+}
+
+function readExpiredPart({ kv, about, oldMs }: TrimRound, range: KeyRange, countMax: number): Promise<ExpiredPart> {
+  return withReadSlot(kv, async () => {
+    const events: DatedEvent[] = [];
+    for await (const page of readPages(kv, { ...range, limit: pageEntriesMax })) {
+      for (const entry of page) {
+        const event = dateEvent(entry, about);
+        if ((event.timeMs ?? -Infinity) > oldMs) return { events, isWhole: false };
+        if (events.push(event) === countMax) return { events, isWhole: false };
+      }
+    }
+    return { events, isWhole: true };
+  });
 }
 
 export function dateEvent(entry: Entry, { seen }: LogSettings): DatedEvent {
   const key = entry.keyText;
   const latestMs = seen !== undefined && extractStamp(key) <= seen.position ? seen.timeMs : Infinity;
   const header = tryParseHeader(entry);
-  return { key, timeMs: header && Math.min(header.timeMs, latestMs), isInStream: header?.stream !== undefined };
+  return {
+    key,
+    timeMs: header && Math.min(header.timeMs, latestMs),
+    isInStream: header?.stream !== undefined,
+    isSmall: isCheapToDeleteByKey(entry),
+  };
 }

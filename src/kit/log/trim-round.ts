@@ -1,7 +1,7 @@
 // What both kinds of deletion in an event log share: how far the followers have come, and a commit that fails if the
 // log's settings or its set of followers have changed since they were read.
 
-import type { CompareOptions, Kvorum, Transaction } from '../../client/index.js';
+import type { CompareOptions, Entry, Kvorum, Transaction } from '../../client/index.js';
 import { sendUsingReserve } from '../common/reserve.js';
 import { extractStamp, stampAfterRevision } from '../common/stamps.js';
 import { listFollowerDirectories } from './cursors.js';
@@ -11,6 +11,18 @@ import type { LogKeys, LogSettings } from './layout.js';
 export const clockSkewMsMax = 60_000;
 /** Each follower takes one of a transaction's ranges. Beyond these, only `invalidatePendingTrims` protects a new one. */
 const comparedFollowersMax = 100;
+/** The most compares and steps of a batch. A transaction may touch 10,000 keys. */
+export const batchKeysMax = 9_000;
+/** The most bytes of keys in a batch. A transaction may have 2 MiB, and also names the followers. */
+export const batchKeyBytesMax = 1_200_000;
+
+/**
+ * For its response, a node reads what a transaction has deleted. It reads single keys with small values at once, but
+ * takes several event-loop ticks for each larger value and for each range.
+ */
+export function isCheapToDeleteByKey({ value }: Pick<Entry, 'value'>): boolean {
+  return value.length <= 16_000;
+}
 
 /** `unconfigured`: the log has events but no `about` key. `empty`: nothing can expire until the log is used again. */
 export type TrimOutcome = 'trimmed' | 'waiting' | 'empty' | 'unconfigured';
@@ -27,6 +39,17 @@ export interface TrimRound {
   readonly nowMs: number;
   /** Whatever is dated at or before this time has expired. */
   readonly oldMs: number;
+  readonly chain?: TrimChain | undefined;
+}
+
+/**
+ * Consecutive rounds between which no other writer has changed `about`. They list the followers only once, because cursors
+ * only advance and each commit still fails if a follower has registered since.
+ */
+export interface TrimChain {
+  /** The `modRevision` of `about` after the last round. */
+  aboutRevision?: number | undefined;
+  followerProgress?: FollowerProgress | undefined;
 }
 
 export interface FollowerProgress {
@@ -36,7 +59,12 @@ export interface FollowerProgress {
   readonly compare: readonly CompareOptions[];
 }
 
-export async function readFollowerProgress({ kv, keys, about, revision }: TrimRound): Promise<FollowerProgress> {
+export async function readFollowerProgress(round: TrimRound): Promise<FollowerProgress> {
+  const { chain = {} } = round;
+  return (chain.followerProgress ??= await listFollowerProgress(round));
+}
+
+async function listFollowerProgress({ kv, keys, about, revision }: TrimRound): Promise<FollowerProgress> {
   const newest = stampAfterRevision(revision);
   const createRevision = { '<': revision + 1 };
   const compare: CompareOptions[] = [];
@@ -59,7 +87,7 @@ export async function readFollowerProgress({ kv, keys, about, revision }: TrimRo
 
 /** Commits a deletion together with the changes to the log's settings that record it. */
 export async function commitTrim(
-  { kv, keys, about, aboutRevision }: TrimRound,
+  { kv, keys, about, aboutRevision, chain = {} }: TrimRound,
   changes: Partial<LogSettings>,
   { compare = [], success = [] }: Transaction = {},
 ): Promise<TrimOutcome> {
@@ -67,6 +95,7 @@ export async function commitTrim(
     compare: [{ key: keys.settingsKey, modRevision: aboutRevision }, ...compare],
     success: [...success, { put: keys.settingsKey, value: JSON.stringify({ ...about, ...changes }) }],
   };
-  const { succeeded } = await sendUsingReserve(transaction, keys.settingsKey, (sent) => kv.txn(sent));
+  const { succeeded, revision } = await sendUsingReserve(transaction, keys.settingsKey, (sent) => kv.txn(sent));
+  if (succeeded) chain.aboutRevision = revision;
   return succeeded ? 'trimmed' : 'waiting';
 }

@@ -12,11 +12,20 @@ import {
   type StreamVersion,
 } from './layout.js';
 import { findPositions } from './positions.js';
-import { clockSkewMsMax, commitTrim, readFollowerProgress, type TrimOutcome, type TrimRound } from './trim-round.js';
+import { readTails, shortStreamEventsMax, tailEventsMax, type Tail } from './stream-tails.js';
+import { pageEntriesMax, withReadSlot } from './trim-reads.js';
+import {
+  batchKeyBytesMax,
+  batchKeysMax,
+  clockSkewMsMax,
+  commitTrim,
+  readFollowerProgress,
+  type TrimOutcome,
+  type TrimRound,
+} from './trim-round.js';
 
-/** These two keep a transaction below its size limit even with the longest names. */
-const batchStreamsMax = 50;
-const batchEventsMax = 1_000;
+/** A round reads more records than these only if the last has expired. This many also fit into a transaction that redates them. */
+const firstRecordsMax = 50;
 /** How many of the streams that were finished after the slowest follower's position are examined in a round. */
 const doubtfulStreamsMax = 8;
 
@@ -41,29 +50,33 @@ interface Deletion {
 export async function trimFinishedStreams(round: TrimRound): Promise<TrimOutcome> {
   const { kv, keys, about, nowMs, oldMs } = round;
   if (about.deleting !== undefined) return resumeDeletion(round, about.deleting);
-  const after = keys.finishedPrefix + (about.finishedFloor ?? '');
-  const page = await kv.range({ prefix: keys.finishedPrefix, after, limit: batchStreamsMax }).all();
-  if (page.length === 0) return 'empty';
-  const finished = page.map(toFinishedStream);
+  const finished = await readFinishedStreams(round);
+  if (finished.length === 0) return 'empty';
   // After the leader's clock was corrected, these would hold up all later streams. A record that was written
   // after the round began is rightly newer than `nowMs`, because this process may have been paused since.
   const redated = finished
     .filter(({ positionMax }) => positionMax <= stampAfterRevision(round.revision))
     .filter(({ timeMs }) => timeMs > nowMs + clockSkewMsMax)
+    .slice(0, firstRecordsMax)
     .map(({ key, stream, version }) => ({ put: key, value: JSON.stringify({ stream, version, timeMs: nowMs }) }));
   if (redated.length > 0) return commitTrim(round, {}, { success: redated });
   const expired = finished.filter(({ timeMs }) => timeMs <= oldMs);
   if (expired.length === 0) return 'waiting';
 
   const { firstUnhandled, compare } = await readFollowerProgress(round);
-  const batch = selectBatch(expired, firstUnhandled);
-  const tails = await Promise.all(batch.map((stream) => readTail(round, stream)));
-  const positions = await findPositions(kv, keys, tails.flat());
+  const batch = selectBatch(keys, expired, firstUnhandled);
+  const tails = await readTails(kv, keys, batch);
+  const positions = await findPositions(
+    kv,
+    keys,
+    tails.flatMap(({ events }) => events),
+  );
   const deletion: Deletion = { compare: [...compare], success: [] };
   let doneCount = 0;
   for (const [at, record] of batch.entries()) {
-    const tail = tails[at] ?? [];
-    const lastPosition = positions.get(tail[0]?.keyText ?? '') ?? '';
+    const tail = tails[at];
+    if (tail === undefined) break;
+    const lastPosition = positions.get(tail.events[0]?.keyText ?? '') ?? '';
     // A repeated `finish` leaves a second record, which must not delete a later stream of the same name.
     if (lastPosition <= record.positionMax) {
       if (lastPosition >= firstUnhandled) continue;
@@ -78,6 +91,15 @@ export async function trimFinishedStreams(round: TrimRound): Promise<TrimOutcome
   return commitTrim(round, { finishedFloor, deleting: deletion.deleting }, deletion);
 }
 
+async function readFinishedStreams({ kv, keys, about, oldMs }: TrimRound): Promise<FinishedStream[]> {
+  const prefix = keys.finishedPrefix;
+  const read = async (after: string, limit: number): Promise<FinishedStream[]> =>
+    (await withReadSlot(kv, () => kv.range({ prefix, after, limit }).all())).map(toFinishedStream);
+  const first = await read(prefix + (about.finishedFloor ?? ''), firstRecordsMax);
+  const last = first[firstRecordsMax - 1];
+  return last === undefined || last.timeMs > oldMs ? first : [...first, ...(await read(last.key, pageEntriesMax))];
+}
+
 /** A corrupt record names no stream and has expired, so only the record is deleted. */
 function toFinishedStream(entry: Entry): FinishedStream {
   const key = entry.keyText;
@@ -85,40 +107,45 @@ function toFinishedStream(entry: Entry): FinishedStream {
   return { ...record, key, positionMax: stampAfterRevision(stampRevision(extractStamp(key))) };
 }
 
-/** A long stream fills a batch by itself. */
-function selectBatch(expired: readonly FinishedStream[], firstUnhandled: string): FinishedStream[] {
-  let [eventCount, doubtfulCount] = [0, 0];
-  return expired.filter(({ version, positionMax }) => {
-    eventCount += Math.min(version, batchEventsMax);
+/** Returns the first streams, as many as fit into a transaction. Only the last may be too long to be deleted at once. */
+function selectBatch(keys: LogKeys, expired: readonly FinishedStream[], firstUnhandled: string): FinishedStream[] {
+  const batch: FinishedStream[] = [];
+  let [keyCount, keyBytes, doubtfulCount] = [0, 0, 0];
+  for (const record of expired) {
+    const { key, stream, version, positionMax } = record;
+    const eventCount = Math.max(1, Math.min(version, tailEventsMax));
+    // Besides its events and their headers, a stream takes two compares, its record, and the ends of a range or a seal.
+    const streamKeyCount = 5 + (version <= shortStreamEventsMax ? eventCount : 0);
+    keyCount += 2 * eventCount + 3;
+    keyBytes += streamKeyCount * Buffer.byteLength(keys.streamEventKey(stream, version));
+    keyBytes += (eventCount + 1) * Buffer.byteLength(key);
     if (positionMax > firstUnhandled) doubtfulCount++;
-    return eventCount <= batchEventsMax && doubtfulCount <= doubtfulStreamsMax;
-  });
-}
-
-/** Returns the keys of the stream's last events, newest first; none if the stream is at another version. */
-async function readTail({ kv, keys }: TrimRound, { stream, version }: StreamVersion): Promise<Entry[]> {
-  const limit = Math.min(version, batchEventsMax);
-  const tail = await kv.range({ prefix: keys.streamPrefix(stream), reverse: true, keysOnly: true, limit }).all();
-  return tail[0]?.keyText === keys.streamEventKey(stream, version) ? tail : [];
+    const isFull = keyCount > batchKeysMax || keyBytes > batchKeyBytesMax || doubtfulCount > doubtfulStreamsMax;
+    if (isFull && batch.length > 0) break;
+    batch.push(record);
+    if (version > tailEventsMax) break;
+  }
+  return batch;
 }
 
 function addTailDeletion(
   deletion: Deletion,
   keys: LogKeys,
   { stream, version }: StreamVersion,
-  tail: readonly Entry[],
+  { events, isRange }: Tail,
   positions: ReadonlyMap<string, string>,
 ): void {
-  const [newest, oldest] = [tail[0], tail.at(-1)];
+  const [newest, oldest] = [events[0], events.at(-1)];
   if (newest === undefined || oldest === undefined) return;
   const nextKey = keys.streamEventKey(stream, version + 1);
   deletion.compare.push({ key: newest.key, createRevision: newest.createRevision }, { key: nextKey, exists: false });
-  deletion.success.push({ delete: { start: oldest.key, end: nextKey } });
-  for (const { keyText } of tail) {
+  if (isRange) deletion.success.push({ delete: { start: oldest.key, end: nextKey } });
+  for (const { key, keyText } of events) {
+    if (!isRange) deletion.success.push({ delete: key });
     const position = positions.get(keyText);
     if (position !== undefined) deletion.success.push({ delete: keys.eventsPrefix + position });
   }
-  if (version <= batchEventsMax || tail.length < batchEventsMax) return;
+  if (version <= tailEventsMax || events.length < tailEventsMax) return;
   deletion.deleting = { stream, version: parseStreamVersion(oldest.keyText) - 1 };
   deletion.success.push({ put: keys.streamSealKey(stream), value: sealValue });
 }
@@ -126,9 +153,9 @@ function addTailDeletion(
 /** An earlier release ignores the seal. If it has appended to the rest of the stream, that rest is kept. */
 async function resumeDeletion(round: TrimRound, rest: StreamVersion): Promise<TrimOutcome> {
   const { kv, keys } = round;
-  const tail = await readTail(round, rest);
+  const [tail = { events: [], isRange: false }] = await readTails(kv, keys, [rest]);
   const deletion: Deletion = { compare: [], success: [] };
-  addTailDeletion(deletion, keys, rest, tail, await findPositions(kv, keys, tail));
+  addTailDeletion(deletion, keys, rest, tail, await findPositions(kv, keys, tail.events));
   if (deletion.deleting === undefined) deletion.success.push({ delete: keys.streamSealKey(rest.stream) });
   return commitTrim(round, { deleting: deletion.deleting }, deletion);
 }

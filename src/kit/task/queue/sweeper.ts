@@ -5,7 +5,8 @@ import { ClusterClock } from '../../common/cluster-clock.js';
 import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from '../stored/layout.js';
 import type { TaskRecord } from '../stored/records.js';
 
-const batchSize = 500;
+/** One page of a range. */
+const batchSize = 999;
 /** Records that expire within this time of each other are deleted together. */
 const waitMsMin = 1_000;
 const waitMsMax = 60_000;
@@ -51,15 +52,17 @@ export class Sweeper {
       limit: batchSize,
       keysOnly: true,
     };
-    const entries = (await this.#kv.range(page).all()).map(({ keyText: key }) => ({
-      key,
-      ...parseTimedKey(ended, key),
-    }));
-    // The transaction names each key several times, so their total size must stay well below its limit.
-    let bytes = 0;
-    const expired = entries.filter(
-      ({ key, timeMs }) => timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000,
-    );
+    const expired: { readonly key: string; readonly id: string; readonly timeMs: number }[] = [];
+    let [nextMs, bytes] = [Infinity, 0];
+    for await (const { keyText: key } of this.#kv.range(page)) {
+      const { id, timeMs } = parseTimedKey(ended, key);
+      // The transaction names each key several times, so their total size must stay well below its limit.
+      const isIncluded = timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000;
+      if (isIncluded) expired.push({ key, id, timeMs });
+      if (isIncluded && expired.length < batchSize) continue;
+      nextMs = timeMs;
+      break;
+    }
     if (expired.length > 0) {
       // The compare protects a new task that has taken the id since another sweeper deleted the old one.
       const { succeeded } = await this.#kv.txn({
@@ -69,7 +72,6 @@ export class Sweeper {
       if (!succeeded) return waitMsMin;
       this.#scanFromMs = expired.at(-1)?.timeMs ?? 0;
     }
-    const nextMs = entries[Math.min(expired.length, batchSize - 1)]?.timeMs ?? Infinity;
     if (nextMs <= expiredAtMs) return 0;
     // Wait at most `keepMs`, because a record that is written from now on can expire that soon.
     return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs());
