@@ -160,7 +160,9 @@ function KeyRow({ row }: { readonly row: KeyUsage }): VNode {
       <td>{formatRate(row.writes)}</td>
       <td>{formatRate(row.failedCompares)}</td>
       <td>
-        <PrintableName text={row.topCaller} />
+        <div class="top-caller" title={toPrintableLines(row.topCaller)}>
+          <PrintableName text={row.topCaller} />
+        </div>
       </td>
     </tr>
   );

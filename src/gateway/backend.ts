@@ -17,6 +17,7 @@ import type { ReadFrame } from '../wire/clients/requests.js';
 import type { Member } from '../wire/clients/responses.js';
 import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
 import type { WatchFrame, WatchRequest } from '../wire/clients/watches.js';
+import type { LocalCalls } from './local-calls.js';
 
 export type { Requester, Rights, WatchRequest };
 
@@ -165,6 +166,9 @@ export type TransactionRunner = (transaction: Transaction) => Promise<Transactio
  * a command may have taken effect.
  */
 export interface Backend {
+  /** Each API reports its calls here, so that the usage has those that send no request. */
+  readonly localCalls: Pick<LocalCalls, 'mark' | 'onEnded'>;
+
   readonly env: BackendEnv;
 
   /**

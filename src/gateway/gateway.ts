@@ -31,14 +31,16 @@ import { remoteAddressOf, stoppedError, type GatewayContext } from './context.js
 import { GatewayAuthenticator } from './credentials.js';
 import { EnginePool } from './engine-pool.js';
 import { PrincipalCallerPool } from './local-callers.js';
+import { LocalCalls } from './local-calls.js';
 import { LoginExtender } from './login-extender.js';
-import { probeQuery, QueryRunner } from './queries.js';
+import { isProbe, probeQuery, QueryRunner } from './queries.js';
 import { awaitReadBarrier } from './read-barrier.js';
 import { checkCommand, validateTimeoutMs } from './validation.js';
 import { WatchRunner } from './watches.js';
 
 export class Gateway implements Backend {
   readonly env: BackendEnv;
+  readonly localCalls: LocalCalls;
   private readonly context: GatewayContext;
   private readonly engines: EnginePool;
   private readonly callerPool: PrincipalCallerPool;
@@ -49,6 +51,7 @@ export class Gateway implements Backend {
   constructor(context: GatewayContext) {
     this.env = context.env;
     this.context = context;
+    this.localCalls = new LocalCalls(context.node.usageMeter);
     this.authenticator = new GatewayAuthenticator(context);
     this.engines = new EnginePool(context);
     this.callerPool = new PrincipalCallerPool(context);
@@ -68,6 +71,7 @@ export class Gateway implements Backend {
       const timeoutMs = validateTimeoutMs(call);
       checkCommand(command);
       const pooled = this.engines.acquire(call.principal);
+      this.localCalls.onRequest(call.principal);
       const done: EngineCallback = (result) => {
         pooled.release();
         if (result instanceof KvorumError) reject(closedToUnavailable(result));
@@ -80,6 +84,7 @@ export class Gateway implements Backend {
   }
 
   query<Request extends Query>(query: Request, call: BackendCallOptions): Promise<RequestResult<Request>> {
+    if (!isProbe(query)) this.localCalls.onRequest(call.principal);
     return this.queryRunner.run(query, call) as unknown as Promise<RequestResult<Request>>;
   }
 
@@ -101,10 +106,12 @@ export class Gateway implements Backend {
   }
 
   watch(request: WatchRequest, principal: Principal, creditBytes: number, reader: WatchListener): WatchHandle {
+    this.localCalls.onRequest(principal);
     return this.watchRunner.open(request, principal, creditBytes, reader);
   }
 
   backup(call: BackendCallOptions): AsyncIterable<Uint8Array> {
+    this.localCalls.onRequest(call.principal);
     return readBackup(this.context, this.callerPool, call);
   }
 
@@ -114,6 +121,7 @@ export class Gateway implements Backend {
     runTransaction?: TransactionRunner,
   ): Promise<T> {
     const pooled = this.engines.acquire(principal);
+    this.localCalls.onRequest(principal);
     try {
       await this.trackWait(pooled.engine.firstDialCompleted);
       return await use(pooled.getOrCreatePrincipalView(principal).getClient(principal.connection, runTransaction));
@@ -148,19 +156,14 @@ export class Gateway implements Backend {
 
   admitRequest(principal: Principal, isWrite: boolean): () => void {
     const excess = this.context.node.access.rateLimiter.checkWithoutCharging(principal, isWrite);
-    if (excess !== undefined) this.refuse(principal, excess);
+    if (excess !== undefined) throw excess;
     return this.registerConnection(principal);
   }
 
   registerConnection(principal: Principal): () => void {
     const result = this.context.node.access.connectionLimiter.acquireSlot(principal);
-    if (result instanceof KvorumError) this.refuse(principal, result);
+    if (result instanceof KvorumError) throw result;
     return result;
-  }
-
-  private refuse(principal: Principal, error: KvorumError): never {
-    this.context.node.usageMeter.onFailure(principal, remoteAddressOf(principal), error.code);
-    throw error;
   }
 
   classifyClient(principal: Principal): ReturnType<Backend['classifyClient']> {

@@ -27,6 +27,10 @@ import { buildValidatedFrame, validateTimeoutMs } from './validation.js';
 /** Every principal may read this key, whatever its rights. Whether it exists does not matter. */
 export const probeQuery = { kind: 'get', key: '\0' } as const;
 
+export function isProbe(request: Query | RequestFrame): boolean {
+  return request.kind === 'get' && request.key === probeQuery.key;
+}
+
 const linearizable: Consistency = { kind: 'linearizable' };
 const retryMsMin = 5;
 const retryMsMax = 100;
@@ -93,7 +97,7 @@ class PendingQuery {
   start(): void {
     const { signal, principal } = this.callOptions;
     // A probe is part of another call, which is counted itself.
-    if (this.frame.kind !== 'get' || this.frame.key !== probeQuery.key)
+    if (!isProbe(this.frame))
       this.observer = this.runner.context.node.usageMeter.onRequest(principal, remoteAddressOf(principal), this.frame);
     if (signal !== undefined) cancelOnAbort(signal, this);
     this.runner.context.waitTracker?.beginWait();

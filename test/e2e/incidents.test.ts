@@ -140,6 +140,50 @@ test('a conflict loop on the etcd API', async () => {
   await stop();
 });
 
+test.for(['native', 'HTTP', 'etcd'] as const)('a loop of new watches on the %s API', async (api) => {
+  const key = `s2/${api}`;
+  const openAndClose = async (path: string, init: RequestInit = {}) => {
+    const headers = { authorization: `Bearer ${tokens.get('s2')}` };
+    const reader = (await fetch(`http://${follower}${path}`, { headers, ...init })).body?.getReader();
+    await reader?.read();
+    await reader?.cancel();
+  };
+  const steps = {
+    native: async () => {
+      const watch = clientOf('s2').watch({ key });
+      await watch.started;
+      watch.close();
+    },
+    HTTP: () => openAndClose(`/v1/watch?key=${key}`),
+    etcd: () =>
+      openAndClose('/v3/watch', { method: 'POST', body: JSON.stringify({ create_request: { key: base64(key) } }) }),
+  };
+  const stop = repeat(steps[api]);
+  const stdout = await expectTop(new RegExp(`^s2 +[1-9][^]*^${key} +[1-9]`, 'm'), ' --user s2');
+  await stop();
+  expect(stdout).not.toMatch(/^s(?!2\b)\d/m);
+});
+
+test.for([
+  ['a bad token on the HTTP API', '/v1/kv/s4/state', undefined],
+  ['a bad token on the etcd API', '/v3/kv/range', { key: base64('s4/state') }],
+  ['a wrong password on the HTTP API', '/v1/login', { user: 's4', password: '' }],
+  ['a wrong password on the etcd API', '/v3/auth/authenticate', { name: 's4', password: '' }],
+] as const)('a loop with %s', async ([, path, body]) => {
+  const stop = repeat(() => post('without a token', path, body, body === undefined ? 'GET' : 'POST'));
+  await expectTop(/^anonymous .*\n {2}127\.0\.0\.1 +\S+ +\S+ +0 B +0 +[1-9]/m, ' --user anonymous');
+  await stop();
+});
+
+test.for([
+  ['/v1/locks', {}],
+  ['/v3/kv/put', {}],
+] as const)('a loop of invalid writes to %s', async ([path, body]) => {
+  const stop = repeat(() => post('s6', path, body));
+  await expectTop(/^s6 +\S+ +[1-9]\S* +\S+ \S+ +0 +0 /m, ' --user s6');
+  await stop();
+});
+
 test('a watch leak, of which status and doctor warn', async () => {
   const kv = await connect({
     endpoints: [follower],

@@ -44,6 +44,21 @@ test('the sample finds a hot key and its user among 50,000 keys and addresses', 
   expect(Math.abs((keys[0]?.reads ?? 0) - 5_000)).toBeLessThan(750);
 });
 
+test('a measurement of one user has its keys exactly, also those that busy users share', () => {
+  const meter = new UsageMeter(clock);
+  const windows = [new UsageWindow('quiet'), new UsageWindow()];
+  for (const window of windows) meter.startCounting(window);
+  for (let at = 0; at < 20_000; at++) {
+    meter.onRequest(user('crowd'), '10.0.0.1', get(`key ${at % 200}`));
+    if (at % 5_000 === 0) meter.onRequest(user('quiet'), '10.0.0.2', get('key 0'));
+  }
+  expect(windows[0]?.summarize()).toMatchObject({
+    users: [{ user: 'quiet', reads: 4 }],
+    keys: [{ key: 'key 0', user: 'quiet', reads: 4 }],
+  });
+  expect(windows[1]?.summarize().users).toHaveLength(2);
+});
+
 test('nothing observes a read while no measurement runs', () => {
   expect(new UsageMeter(clock).onRequest(user('a'), '10.0.0.1', get('key'))).toBeUndefined();
 });

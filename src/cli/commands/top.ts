@@ -2,16 +2,13 @@
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { setTimeout as pause } from 'node:timers/promises';
-import { escapeControls, escapeKey } from '../../base/escapes.js';
+import { escapeControls } from '../../base/escapes.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
 import {
   inspectionLimits,
   readClusterUsage,
   usageToJson,
-  type CallerFigure,
-  type CallerFigures,
   type ClusterUsage,
-  type KeyRow,
 } from '../../client/usage/cluster-usage.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -25,7 +22,8 @@ import {
   withClient,
   type ClientFlags,
 } from '../terminal/options.js';
-import { alignColumns, formatBytes, outputWidth, writeData, writeJson, writeLine } from '../terminal/output.js';
+import { outputWidth, writeData, writeJson, writeLine } from '../terminal/output.js';
+import { columns, usageLines } from './top-output.js';
 
 interface TopFlags extends ClientFlags {
   readonly interval: number;
@@ -35,18 +33,6 @@ interface TopFlags extends ClientFlags {
   readonly user?: string;
   readonly once?: boolean;
 }
-
-/** The name of a column is also its value for `--sort`. */
-const columns: readonly (readonly [name: string, title: string, figure: CallerFigure])[] = [
-  ['reads', 'reads/s', 'reads'],
-  ['writes', 'writes/s', 'writes'],
-  ['bytes', 'bytes/s', 'bytes'],
-  ['failed', 'failed/s', 'failedCompares'],
-  ['refused', 'refused/s', 'refusals'],
-  ['connections', 'conns', 'connections'],
-  ['watches', 'watches', 'watches'],
-  ['leases', 'leases', 'leases'],
-];
 
 const intervalMsMin = 100;
 const defaultLimit = 25;
@@ -70,7 +56,7 @@ export function addTopCommand(program: Command): void {
       ),
     )
     .option('--addresses', 'list the addresses of each user')
-    .option('--user <name>', 'show only this user, with its addresses', parseNonEmpty)
+    .option('--user <name>', 'show only this user, with its addresses and its keys', parseNonEmpty)
     .option(
       '--limit <count>',
       `rows of each table (default: ${defaultLimit}, or what fits the terminal)`,
@@ -91,11 +77,12 @@ async function showUsage(client: KvorumClient, flags: TopFlags): Promise<void> {
     return runInterruptibly(({ signal }) => refresh(client, flags, signal));
   const usage = await measure(client, flags, flags.limit ?? defaultLimit);
   if (flags.json) await writeJson(usageToJson(usage));
-  else await writeLine(usageLines(usage, showsAddresses(flags)).join('\n'));
+  else await writeLine(formatUsage(usage, flags, Infinity));
 }
 
-function showsAddresses({ addresses, user }: TopFlags): boolean {
-  return addresses === true || user !== undefined;
+function formatUsage(usage: ClusterUsage, { addresses, user, sort }: TopFlags, rowCount: number): string {
+  const withAddresses = addresses === true || user !== undefined;
+  return usageLines(usage, { withAddresses, rowCount, width: outputWidth(), sort }).join('\n');
 }
 
 async function measure(
@@ -124,78 +111,12 @@ async function refresh(client: KvorumClient, flags: TopFlags, signal: AbortSigna
     const rowCount = Math.max(6, (process.stdout.rows || 24) - frameLineCount);
     try {
       const usage = await measure(client, flags, flags.limit ?? rowCount, signal);
-      const lines = usageLines(usage, showsAddresses(flags), flags.limit === undefined ? rowCount : Infinity);
-      await writeData(`${clearScreen}${lines.join('\n')}\n`);
+      const report = formatUsage(usage, flags, flags.limit === undefined ? rowCount : Infinity);
+      await writeData(`${clearScreen}${report}\n`);
     } catch (error) {
       if (isFirst || !KvorumError.is(error, 'UNAVAILABLE')) throw error;
       await writeData(`${clearScreen}${escapeControls(error.message)}; retrying\n`);
       await pause(flags.interval, undefined, { signal });
     }
   }
-}
-
-/** Formats the report. Both tables together have at most `rowCount` rows. */
-export function usageLines(
-  usage: ClusterUsage,
-  withAddresses: boolean,
-  rowCount = Infinity,
-  width = outputWidth(),
-): string[] {
-  const { windowMs, groupedBy, nodes, callers, keys, more } = usage;
-  const counted = nodes.filter(({ state }) => state === 'counted').map(({ id }) => id);
-  const missing = nodes
-    .filter(({ state }) => state !== 'counted')
-    .map(({ id, state, reason }) => `not counted: ${id} is ${state === 'down' ? 'unavailable' : 'too old'}: ${reason}`);
-  const callerRows = callers.flatMap((caller) => [
-    [escapeControls(caller.name), ...formatFigures(caller)],
-    ...(withAddresses ? caller.addresses : []).map((row) => [
-      `  ${escapeControls(row.address)}`,
-      ...formatFigures(row),
-    ]),
-  ]);
-  const keyRowCount = Math.min(keys.length, Math.max(Math.floor(rowCount / 3), rowCount - callerRows.length));
-  const shownCallers = callerRows.slice(0, rowCount === Infinity ? Infinity : rowCount - keyRowCount);
-  const keyRows = keys.slice(0, keyRowCount).map(formatKeyRow);
-  const keyTitles = ['key', 'reads/s', 'writes/s', 'failed/s', `top ${groupedBy}`];
-  return [
-    ...[`requests to ${counted.join(', ')} in the last ${windowMs / 1_000} s`, ...missing].map(escapeControls),
-    '',
-    ...formatTable([[groupedBy, ...columns.map(([, title]) => title)], ...shownCallers], columns.length, width),
-    ...(more || shownCallers.length < callerRows.length ? ['(less active rows are left out)'] : []),
-    '',
-    ...(keys.length === 0 ? ['no keys were used'] : formatTable([keyTitles, ...keyRows], 3, width)),
-  ];
-}
-
-function formatFigures(figures: CallerFigures): string[] {
-  return columns.map(([, , figure]) =>
-    figure === 'bytes' ? formatBytes(Math.round(figures.bytes)) : formatRate(figures[figure]),
-  );
-}
-
-function formatRate(rate: number): string {
-  return String(rate >= 10 ? Math.round(rate) : Number(rate.toPrecision(2)));
-}
-
-function formatKeyRow({ kind, key, end, reads, writes, failedCompares, topCaller }: KeyRow): string[] {
-  const start = escapeKey(key);
-  const names = {
-    key: start,
-    prefix: key.length === 0 ? '(all keys)' : `${start} (prefix)`,
-    range: `${start} to ${end === undefined ? 'the last key' : escapeKey(end)} (range)`,
-  };
-  return [names[kind], ...[reads, writes, failedCompares].map(formatRate), escapeControls(topCaller)];
-}
-
-/** Shortens the names in the first column, so that a row fits the width. `figureCount` numeric columns follow it. */
-function formatTable(rows: readonly (readonly string[])[], figureCount: number, width: number): string[] {
-  const figureColumns = Array.from({ length: figureCount }, (_, at) => at + 1);
-  const figuresWidth = Math.max(...alignColumns(rows.map((row) => row.slice(1))).map(({ length }) => length));
-  const nameWidth = Math.max(16, width - figuresWidth - 2);
-  const shorten = (name: string): string =>
-    name.length <= nameWidth ? name : `${name.slice(0, nameWidth - 9)}…${name.slice(-8)}`;
-  return alignColumns(
-    rows.map(([name = '', ...rest]) => [shorten(name), ...rest]),
-    figureColumns,
-  );
 }

@@ -25,7 +25,7 @@ export interface UsageOptions {
   readonly limit: number;
   /** Default: by the sum of the figures. */
   readonly sort?: CallerFigure | undefined;
-  /** Shows only this user among the callers. */
+  /** Shows only this user, and only its use of keys. */
   readonly user?: string | undefined;
 }
 
@@ -72,7 +72,8 @@ const ownAddress = '(node)';
 const rateFigures: ReadonlySet<CallerFigure> = new Set(['reads', 'writes', 'bytes', 'failedCompares', 'refusals']);
 
 export async function readClusterUsage(inspection: Inspection, options: UsageOptions): Promise<ClusterUsage> {
-  return mergeUsage(await inspection.askAll({ subject: 'usage', windowMs: options.windowMs, ids: [] }), options);
+  const ids = [...Buffer.from(options.user ?? '').subarray(0, inspectionLimits.idsMax)];
+  return mergeUsage(await inspection.askAll({ subject: 'usage', windowMs: options.windowMs, ids }), options);
 }
 
 export function mergeUsage(outcomes: readonly NodeInspection[], options: UsageOptions): ClusterUsage {
@@ -85,7 +86,7 @@ export function mergeUsage(outcomes: readonly NodeInspection[], options: UsageOp
     groupedBy,
     nodes: outcomes.map(describeCoverage),
     callers: rankCallers(callers, options),
-    keys: rankKeys(mergeKeys(usages, groupedBy), options),
+    keys: rankKeys(mergeKeys(usages, groupedBy, options), options),
     more: callers.length > options.limit || usages.some(({ isTruncated }) => isTruncated),
   };
 }
@@ -163,10 +164,16 @@ function mergeAddresses(usages: readonly NodeUsage[]): CallerRow[] {
   return [...sums].map(([name, figures]) => ({ name, ...figures, addresses: [] }));
 }
 
-function mergeKeys(usages: readonly NodeUsage[], groupedBy: ClusterUsage['groupedBy']): KeyRow[] {
+function mergeKeys(
+  usages: readonly NodeUsage[],
+  groupedBy: ClusterUsage['groupedBy'],
+  { user }: UsageOptions,
+): KeyRow[] {
   const reportsById = new Map<string, { readonly row: KeyUsage; readonly usage: NodeUsage }[]>();
   for (const usage of usages) {
     for (const row of usage.keys) {
+      // A node that has measured all users contributes the keys that this one uses most.
+      if (user !== undefined && row.user !== user) continue;
       const id = JSON.stringify([row.isRange, row.key, row.end]);
       reportsById.set(id, [...(reportsById.get(id) ?? []), { row, usage }]);
     }

@@ -54,6 +54,7 @@ export function withCallMetrics(server: EtcdServer, metrics: EtcdMetrics, clock:
     return serving;
   };
   return {
+    countCall: (name, caller, failure) => server.countCall(name, caller, failure),
     serveUnary: (name, request, call) => record(name, call, () => server.serveUnary(name, request, call)),
     serveStream: (name, requests, call, out) => record(name, call, () => server.serveStream(name, requests, call, out)),
   };

@@ -7,7 +7,7 @@ import type { Principal } from '../backend.js';
 import { isTokenExpiredOrRevoked, needsNoCredentials } from './auth/caller.js';
 import { ConnectionSlots } from './auth/connection-slots.js';
 import type { EtcdContext } from './context.js';
-import { EtcdError, etcdErrors, grpcCodes, toEtcdError } from './errors.js';
+import { EtcdError, etcdErrors, grpcCodes, isRefusal, toEtcdError } from './errors.js';
 import { grpcPath, methods, type MethodName, type MethodRequest, type MethodResponse } from './proto/methods.js';
 import type { ReceivedRequests } from './request-queue.js';
 import type { EtcdCall, EtcdServer, Handlers, ResponseStream, UnaryResult } from './service.js';
@@ -26,6 +26,15 @@ type AnyHandler = (input: unknown, call: EtcdCall, out?: unknown) => unknown;
 const leaderPollMs = 10;
 /** A graceful stop ends these at once. LeaseKeepAlive ends itself, after its pending responses. */
 const endlessMethods: ReadonlySet<MethodName> = new Set(['Watch.Watch', 'Election.Observe', 'Health.Watch']);
+const writeMethods: ReadonlySet<MethodName> = new Set([
+  'KV.Put',
+  'KV.DeleteRange',
+  'KV.Txn',
+  'KV.Compact',
+  'Lease.LeaseGrant',
+  'Lease.LeaseRevoke',
+  'Lease.LeaseKeepAlive',
+]);
 
 export class EtcdDispatcher implements EtcdServer {
   private readonly options: EtcdDispatcherOptions;
@@ -43,13 +52,18 @@ export class EtcdDispatcher implements EtcdServer {
     call: EtcdCall,
   ): Promise<UnaryResult<Name>> {
     const slots = call.connectionSlots ?? new ConnectionSlots();
+    let mark: number | undefined;
+    let failure: EtcdError | undefined;
     try {
       const handler = this.findHandler(name);
       await this.admit(name, call, slots);
+      mark = this.options.context.backend.localCalls.mark(call.connection);
       return (await handler(request, call)) as UnaryResult<Name>;
     } catch (error) {
-      throw await this.explainFailure(name, call, error);
+      failure = await this.explainFailure(name, call, error);
+      throw failure;
     } finally {
+      this.countCall(name, call, failure, mark);
       this.options.context.releaseBytes(call);
       if (call.connectionSlots === undefined) slots.close();
     }
@@ -65,24 +79,42 @@ export class EtcdDispatcher implements EtcdServer {
     const stopped = new Promise<never>((_resolve, reject) => this.streamAborters.add((fail = reject)));
     const slots = call.connectionSlots ?? new ConnectionSlots();
     let releaseToken: (() => void) | undefined;
+    let mark: number | undefined;
+    let failure: EtcdError | undefined;
     const ignoreDrain = endlessMethods.has(name)
       ? this.options.context.onDrain(() => fail(etcdErrors.stopped))
       : undefined;
     try {
       const handler = this.findHandler(name);
       await Promise.race([this.admit(name, call, slots), stopped]);
+      mark = this.options.context.backend.localCalls.mark(call.connection);
       // A client resumes its watches, with a new token, only if their stream is unavailable.
       const tokenEnded = name === 'Watch.Watch' ? etcdErrors.stopped : etcdErrors.invalidAuthToken;
       releaseToken = this.options.context.backend.trackToken(call.principal, () => fail(tokenEnded));
       await Promise.race([this.runStream(name, handler, requests, call, out), stopped]);
     } catch (error) {
-      throw await this.explainFailure(name, call, error);
+      failure = await this.explainFailure(name, call, error);
+      throw failure;
     } finally {
+      this.countCall(name, call, failure, mark);
       releaseToken?.();
       ignoreDrain?.();
       this.streamAborters.delete(fail);
       if (call.connectionSlots === undefined) slots.close();
     }
+  }
+
+  countCall(
+    name: MethodName | undefined,
+    { principal, connection }: Pick<EtcdCall, 'principal' | 'connection'>,
+    failure: EtcdError | undefined,
+    mark?: number,
+  ): void {
+    // Like those of `/readyz`, health checks are no usage.
+    if (name?.startsWith('Health.') === true) return;
+    const isWrite = name !== undefined && writeMethods.has(name);
+    const isRefused = failure !== undefined && isRefusal(failure);
+    this.options.context.backend.localCalls.onEnded({ principal, connection, isWrite, isRefused }, mark);
   }
 
   /** Ends the streams that have no end of their own. Other calls are still served, also new ones. */

@@ -77,6 +77,19 @@ export const originRejectedError = new EtcdError(
   'kvorum: web pages may not use the etcd API (the request has an Origin header)',
 );
 
+const refusalCodes: readonly GrpcCode[] = [
+  grpcCodes.UNAUTHENTICATED,
+  grpcCodes.PERMISSION_DENIED,
+  grpcCodes.RESOURCE_EXHAUSTED,
+];
+/** etcd reports these as invalid arguments. */
+const otherRefusals = [etcdErrors.userEmpty, etcdErrors.authFailed, etcdErrors.requestTooLarge];
+
+/** Whether a call was turned away because of its credentials, a missing right or a limit. */
+export function isRefusal(error: EtcdError): boolean {
+  return refusalCodes.includes(error.code) || otherRefusals.includes(error);
+}
+
 const etcdErrorsByCode: Readonly<Partial<Record<ErrorCode, EtcdError>>> = {
   TOO_LARGE: etcdErrors.requestTooLarge,
   LEASE_NOT_FOUND: etcdErrors.leaseNotFound,

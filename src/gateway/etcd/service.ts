@@ -5,6 +5,7 @@ import type { Millis } from '../../base/env.js';
 import type { Principal } from '../backend.js';
 import type { ResponseReservation } from '../response-budget.js';
 import type { ConnectionSlots } from './auth/connection-slots.js';
+import type { EtcdError } from './errors.js';
 import type { MethodName, methods, MethodRequest, MethodResponse } from './proto/methods.js';
 import type { ReceivedRequests } from './request-queue.js';
 
@@ -136,6 +137,8 @@ export type Handlers = { readonly [Name in MethodName]?: Handler<Name> };
 
 /** What a transport needs of the API. Both methods reject only with an `EtcdError`. */
 export interface EtcdServer {
+  /** Adds a call that its transport has rejected to the usage. `name` is `undefined` for an unknown method. */
+  countCall(name: MethodName | undefined, caller: Pick<EtcdCall, 'principal' | 'connection'>, failure: EtcdError): void;
   serveUnary<Name extends MethodName>(
     name: Name,
     request: MethodRequest<Name>,

@@ -4,7 +4,7 @@
 import type { EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { clientAddress, parseBearerToken, type ApiHandler, type ApiRequest } from '../../base/http.js';
-import { anonymousPrincipal } from '../../server/api/caller.js';
+import { anonymousPrincipal, toPrincipal } from '../../server/api/caller.js';
 import type { HttpConfig } from '../../server/config/http.js';
 import type { NodeEvent } from '../../server/events.js';
 import { defaultTransportLimits } from '../../transport/limits.js';
@@ -55,6 +55,14 @@ interface Queues {
   readonly responses: ResponseBudget;
 }
 
+/** The caller of a request, once it is authenticated. */
+interface KnownCaller {
+  principal?: Principal;
+}
+
+/** The statuses of a request that was turned away because of its credentials, a missing right or a limit. */
+const refusalStatuses: ReadonlySet<number> = new Set([401, 403, 413, 429, 507]);
+
 const router = new Router(routes);
 const loginPaths = new Set(routes.filter(({ isLogin }) => isLogin === true).map(({ path }) => path));
 const emptyBytes = new Uint8Array(0);
@@ -71,15 +79,23 @@ export function createHttpApi(options: HttpApiOptions): HttpApi {
   const handle = async (request: ApiRequest): Promise<Reply> => {
     let cors: Record<string, string> | undefined;
     let reply: Reply;
+    const known: KnownCaller = {};
+    const mark = backend.localCalls.mark(request.remote);
     try {
       if (!mayUseAnyHost(request)) browserRules.checkHost(request);
       cors = browserRules.checkOrigin(request);
       const isPreflight = cors !== undefined && request.method === 'OPTIONS';
-      reply = isPreflight ? { status: 204, headers: { ...preflightHeaders } } : await serve(backend, queues, request);
+      reply = isPreflight
+        ? { status: 204, headers: { ...preflightHeaders } }
+        : await serve(backend, queues, request, known);
     } catch (error) {
       const isExpected = error instanceof HttpError || KvorumError.is(error);
       reply = failureReply(request, isExpected ? error : internalError(request, error, report));
     }
+    const principal = known.principal ?? toPrincipal(request.identity);
+    const isWrite = request.method !== 'GET' && request.method !== 'HEAD' && request.method !== 'OPTIONS';
+    const isRefused = refusalStatuses.has(reply.status);
+    backend.localCalls.onEnded({ principal, connection: request.remote, isWrite, isRefused }, mark);
     reply.headers[revisionHeader] ??= String(backend.cluster()?.revision ?? 0);
     if (cors !== undefined) Object.assign(reply.headers, cors);
     responseCountByStatus?.set(reply.status, (responseCountByStatus.get(reply.status) ?? 0) + 1);
@@ -104,7 +120,7 @@ function failureReply(request: ApiRequest, error: KvorumError | HttpError): Repl
   return problem.status === 429 || problem.status === 503 ? errorEventReply(problem) : errorReply(error);
 }
 
-async function serve(backend: Backend, queues: Queues, request: ApiRequest): Promise<Reply> {
+async function serve(backend: Backend, queues: Queues, request: ApiRequest, known: KnownCaller): Promise<Reply> {
   const match = router.match(request.method, request.path);
   const { isLogin, operationId, method } = match.endpoint.route;
   if (isLogin === true) {
@@ -112,6 +128,7 @@ async function serve(backend: Backend, queues: Queues, request: ApiRequest): Pro
     return runRoute(backend, queues, request, match, anonymousPrincipal);
   }
   const principal = await authenticate(backend, request, operationId);
+  known.principal = principal;
   request.admit(
     () => backend.classifyClient(principal),
     () => principal.name,

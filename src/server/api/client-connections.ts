@@ -422,7 +422,10 @@ export class ClientConnections {
       this.options.network.admit(client.link, () => this.connectionUsage(client));
     let rejection = admit();
     if (rejection?.details['isFull'] === true && this.evictIdle()) rejection = admit();
-    if (rejection !== undefined) throw rejection;
+    if (rejection !== undefined) {
+      this.options.meter?.onFailure(client.principal, client.remoteAddress, rejection.code);
+      throw rejection;
+    }
     client.isHandshakeDone = true;
     client.supportsSlots = hello.formatLevelMax >= commandLevels.sessionSlot;
     client.supportsHealth = hello.formatLevelMax >= healthFieldsFormatLevel;

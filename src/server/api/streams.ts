@@ -189,6 +189,7 @@ export class Streams {
     if (reader.readyStreams.length >= 4 * caller.limits.streamsMax) {
       reader.readyStreams = reader.readyStreams.filter(({ id }) => reader.streams.has(id));
     }
+    this.options.meter?.onRequest(caller.principal, caller.remoteAddress ?? caller.address, frame);
     this.streamsByCaller.set(caller, reader);
     reader.highestStreamId = requestId;
     const stream = new Stream(frame, reader, this.onChanged);

@@ -7,7 +7,7 @@ import type { Principal, ResponseFrame } from './caller.js';
 export type ResponseObserver = (response: ResponseFrame) => void;
 
 export interface UsageRecorder {
-  /** Counts a request. The result, if there is one, must be given the response. */
+  /** Counts a request or a new stream. The result, if there is one, must be given the response of a request. */
   onRequest(principal: Principal, address: string, frame: ClientFrame): ResponseObserver | undefined;
   /** Counts the failure of a stream, a connection or a call that never became a request, if it is a refusal. */
   onFailure(principal: Principal, address: string, code: string): void;

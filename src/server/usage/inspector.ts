@@ -27,52 +27,67 @@ export interface InspectorOptions {
   listHoldings(kind: HoldingKind): Iterable<Holding>;
 }
 
+interface Measurement {
+  readonly windowMs: number;
+  readonly user: string | undefined;
+  readonly viewers: Viewer[];
+}
+
 interface Viewer {
   readonly caller: Caller;
   readonly requestId: number;
 }
 
-/** Requests for the same length of window share one measurement, so that more viewers cost nothing more. */
-const measurementsMax = 4;
+/** Requests for the same length of window and the same user share one measurement, so that more viewers cost nothing more. */
+const intervalsMax = 4;
+/** Further viewers of one user share the measurement of all users. */
+const userMeasurementsMax = 16;
 const viewersPerMeasurementMax = 64;
 
 const emptyResponse = { kind: 'inspection', usage: undefined, leaseOwners: [], revisionTimes: [] } as const;
 
 export class Inspector {
   private readonly options: InspectorOptions;
-  private readonly viewersByWindowMs = new Map<number, Viewer[]>();
+  private readonly measurements = new Set<Measurement>();
 
   constructor(options: InspectorOptions) {
     this.options = options;
   }
 
   handleRequest(caller: Caller, { requestId, subject, windowMs, ids }: InspectRequest): void {
-    if (subject === 'usage') this.addViewer({ caller, requestId }, windowMs);
+    if (subject === 'usage') this.addViewer({ caller, requestId }, windowMs, Buffer.from(ids).toString() || undefined);
     else if (subject === 'leaseOwners')
       caller.respond({ ...emptyResponse, requestId, leaseOwners: this.findOwners(ids) });
     else caller.respond({ ...emptyResponse, requestId, revisionTimes: this.findTimes(ids) });
   }
 
-  private addViewer(viewer: Viewer, windowMs: number): void {
-    const viewers = this.viewersByWindowMs.get(windowMs);
-    if (viewers === undefined && this.viewersByWindowMs.size < measurementsMax) return this.measure([viewer], windowMs);
+  private addViewer(viewer: Viewer, windowMs: number, user: string | undefined): void {
+    const running = [...this.measurements];
+    const viewers = running.find((one) => one.windowMs === windowMs && one.user === user)?.viewers;
+    const userMeasurementCount = running.filter((one) => one.user !== undefined).length;
+    if (viewers === undefined && user !== undefined && userMeasurementCount === userMeasurementsMax)
+      return this.addViewer(viewer, windowMs, undefined);
+    const intervals = new Set([windowMs, ...running.map((one) => one.windowMs)]);
+    if (viewers === undefined && intervals.size <= intervalsMax)
+      return this.measure({ windowMs, user, viewers: [viewer] });
     if (viewers !== undefined && viewers.length < viewersPerMeasurementMax) {
       viewers.push(viewer);
       return;
     }
-    const message = `this node measures its usage for at most ${measurementsMax} different intervals and ${viewersPerMeasurementMax} viewers of each; close another kvorum top`;
+    const message = `this node measures its usage for at most ${intervalsMax} different intervals and ${viewersPerMeasurementMax} viewers of each; close another kvorum top`;
     viewer.caller.respond(errorResponse(viewer.requestId, 'OVERLOADED', message));
   }
 
-  private measure(viewers: Viewer[], windowMs: number): void {
+  private measure(measurement: Measurement): void {
+    const { windowMs, user, viewers } = measurement;
     const { meter, clock, timers } = this.options;
-    const window = new UsageWindow();
+    const window = new UsageWindow(user);
     const startedMs = clock.nowMs();
-    this.viewersByWindowMs.set(windowMs, viewers);
+    this.measurements.add(measurement);
     meter.startCounting(window);
     timers.set(windowMs, () => {
       meter.stopCounting(window);
-      this.viewersByWindowMs.delete(windowMs);
+      this.measurements.delete(measurement);
       const usage = this.summarize(window, Math.max(1, Math.round(clock.nowMs() - startedMs)));
       for (const { caller, requestId } of viewers) caller.respond({ ...emptyResponse, requestId, usage });
     });

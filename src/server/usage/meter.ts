@@ -20,8 +20,12 @@ export const labelledUsersMax = 200;
 /** No user's name has parentheses. */
 const otherUsersLabel = '(other)';
 
-/** Each time that this many keys have been sampled, the share of the requests that are sampled is halved. */
-const sampledKeysPerStep = 2_000;
+/** The keys of a request in one measurement. */
+interface KeySample {
+  readonly window: UsageWindow;
+  readonly uses: readonly KeyUse[];
+  readonly weight: number;
+}
 
 /** The user's name or, for an identity that is no user, its URI. */
 export function usageName(principalName: string): string {
@@ -34,10 +38,6 @@ export class UsageMeter implements UsageRecorder {
   private windows: readonly UsageWindow[] = [];
   /** The counters since the start, by label; `undefined` unless the users' metrics are on. */
   private readonly totalsByLabel: Map<string, ReturnType<typeof createCallerRow>> | undefined;
-  /** One in this many requests has its keys sampled. */
-  private sampleStride = 1;
-  private sampledKeyCount = 0;
-  private sampleState = 1;
 
   constructor(clock: Clock, keepsTotals = false) {
     this.clock = clock;
@@ -56,8 +56,6 @@ export class UsageMeter implements UsageRecorder {
 
   startCounting(window: UsageWindow): void {
     this.windows = [...this.windows, window];
-    this.sampleStride = 1;
-    this.sampledKeyCount = 0;
   }
 
   stopCounting(window: UsageWindow): void {
@@ -72,8 +70,7 @@ export class UsageMeter implements UsageRecorder {
     this.add(source, frame.kind === 'write' ? 'writes' : 'reads', 1);
     const receivedBytes = requestBytes(frame);
     if (receivedBytes > 0) this.add(source, 'bytes', receivedBytes);
-    const weight = this.sampleStride;
-    const compared = this.shouldSample() ? this.sampleKeys(source, frame, weight) : undefined;
+    const samples = this.sampleKeys(source, frame);
     return (response) => {
       observeRenewal?.(response);
       const sentBytes = responseBytes(response);
@@ -81,9 +78,19 @@ export class UsageMeter implements UsageRecorder {
       if (response.kind === 'error' && isRefusal(response.code)) this.add(source, 'refusals', 1);
       if (!isFailedCompare(response)) return;
       this.add(source, 'failedCompares', 1);
-      for (const window of this.windows)
-        for (const { target } of compared ?? []) window.addToKey(source, target, 'failedCompares', weight);
+      for (const { window, uses, weight } of samples ?? []) {
+        for (const { target, how } of uses)
+          if (how === 'compare') window.addToKey(source, target, 'failedCompares', weight);
+      }
     };
+  }
+
+  /** Counts a call of the HTTP or etcd API that has ended without a request. */
+  onLocalCall(principal: Principal, address: string, isWrite: boolean, isRefused: boolean): void {
+    if (!this.isCounting) return;
+    const source = { user: usageName(principal.name), address };
+    this.add(source, isWrite ? 'writes' : 'reads', 1);
+    if (isRefused) this.add(source, 'refusals', 1);
   }
 
   onFailure(principal: Principal, address: string, code: string): void {
@@ -113,26 +120,16 @@ export class UsageMeter implements UsageRecorder {
     return totals;
   }
 
-  /** The choice is pseudo-random, because every nth request could always be the same step of a client's loop. */
-  private shouldSample(): boolean {
-    if (this.windows.length === 0) return false;
-    this.sampleState = (Math.imul(this.sampleState, 1_664_525) + 1_013_904_223) >>> 0;
-    return this.sampleState * this.sampleStride < 2 ** 32;
-  }
-
-  /** Returns the keys that the request compares. */
-  private sampleKeys(source: UsageSource, frame: ClientFrame, weight: number): KeyUse[] {
-    const uses = listKeyUses(frame);
-    this.sampledKeyCount += uses.length;
-    if (this.sampledKeyCount >= sampledKeysPerStep) {
-      this.sampledKeyCount = 0;
-      this.sampleStride *= 2;
+  private sampleKeys(source: UsageSource, frame: ClientFrame): KeySample[] | undefined {
+    let samples: KeySample[] | undefined;
+    for (const window of this.windows) {
+      const weight = window.drawSampleWeight(source);
+      if (weight === 0) continue;
+      const uses = samples?.[0]?.uses ?? listKeyUses(frame);
+      window.addSample(source, uses, weight);
+      (samples ??= []).push({ window, uses, weight });
     }
-    for (const { target, how } of uses) {
-      if (how === 'compare') continue;
-      for (const window of this.windows) window.addToKey(source, target, how === 'read' ? 'reads' : 'writes', weight);
-    }
-    return uses.filter(({ how }) => how === 'compare');
+    return samples;
   }
 
   /** Only a write that succeeded is noted, so that no user can put its address on the lease of another. */

@@ -3,7 +3,8 @@
 import { prefixEnd, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientOperation, KeyRecord, KeySpan, TransactionStep } from '../../kv/commands.js';
-import type { ClientFrame } from '../../wire/clients/requests.js';
+import type { ClientFrame, OpenStream } from '../../wire/clients/requests.js';
+import { decodeWatchRequest, watchTopic } from '../../wire/clients/watches.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import { decodeTransaction } from '../../wire/commands/transactions.js';
 import type { ResponseFrame } from '../api/caller.js';
@@ -68,12 +69,19 @@ export function listKeyUses(frame: ClientFrame): KeyUse[] {
       const { operation } = decodeClientCommand(frame.command);
       addKeyUses(uses, operation);
     } else if (frame.kind === 'readTransaction') addKeyUses(uses, decodeTransaction(frame.transaction));
+    else if (frame.kind === 'openStream') addWatchedKeys(uses, frame);
     else if ('key' in frame) uses.push({ target: frame.key, how: 'read' });
     else if ('start' in frame) uses.push({ target: { start: frame.start, end: frame.end }, how: 'read' });
   } catch (error) {
     if (!KvorumError.is(error)) throw error;
   }
   return uses;
+}
+
+function addWatchedKeys(uses: KeyUse[], { topic, argument }: OpenStream): void {
+  if (topic !== watchTopic) return;
+  for (const { start, end } of decodeWatchRequest(argument).ranges.slice(0, keyUsesMax))
+    uses.push({ target: end === `${start}\0` ? start : { start, end }, how: 'read' });
 }
 
 /** Of a transaction, only the branch for success counts, because that is what the caller wants to do. */

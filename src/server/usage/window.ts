@@ -28,11 +28,23 @@ interface KeyRow extends Record<KeyFigure, number> {
 
 const keysTrackedMax = 512;
 const sourcesPerKeyMax = 16;
+/** Each time that this many keys have been sampled, the share of the requests that are sampled is halved. */
+const sampledKeysPerStep = 2_000;
 
 export class UsageWindow {
   private readonly users = new TopTable<Mutable<CallerUsage>>(inspectionLimits.callerRowsMax, callerWeight);
   private readonly addresses = new TopTable<Mutable<CallerUsage>>(inspectionLimits.callerRowsMax, callerWeight);
   private readonly keys = new TopTable<KeyRow>(keysTrackedMax, keyWeight);
+  private readonly onlyUser: string | undefined;
+  /** One in this many requests has its keys sampled. */
+  private sampleStride = 1;
+  private sampledKeyCount = 0;
+  private sampleState = 1;
+
+  /** With `onlyUser`, the other users take no rows and no part of the sample. */
+  constructor(onlyUser?: string) {
+    this.onlyUser = onlyUser;
+  }
 
   add(source: UsageSource, figure: CallerFigure, amount: number): void {
     this.addToUser(source.user, figure, amount);
@@ -40,14 +52,37 @@ export class UsageWindow {
   }
 
   addToUser(user: string, figure: CallerFigure, amount: number): void {
+    if (this.ignores(user)) return;
     const row = this.users.get(user) ?? this.users.add(user, createCallerRow(user, ''));
     row[figure] += amount;
   }
 
   addToAddress({ user, address }: UsageSource, figure: CallerFigure, amount: number): void {
+    if (this.ignores(user)) return;
     const id = `${address} ${user}`;
     const row = this.addresses.get(id) ?? this.addresses.add(id, createCallerRow(user, address));
     row[figure] += amount;
+  }
+
+  /**
+   * Decides whether a request's keys are sampled, and returns their weight, or else 0. The choice is pseudo-random,
+   * because every nth request could always be the same step of a client's loop.
+   */
+  drawSampleWeight({ user }: UsageSource): number {
+    if (this.ignores(user)) return 0;
+    this.sampleState = (Math.imul(this.sampleState, 1_664_525) + 1_013_904_223) >>> 0;
+    return this.sampleState * this.sampleStride < 2 ** 32 ? this.sampleStride : 0;
+  }
+
+  /** Adds the keys that a sampled request reads or writes. */
+  addSample(source: UsageSource, uses: readonly KeyUse[], weight: number): void {
+    this.sampledKeyCount += uses.length;
+    if (this.sampledKeyCount >= sampledKeysPerStep) {
+      this.sampledKeyCount = 0;
+      this.sampleStride *= 2;
+    }
+    for (const { target, how } of uses)
+      if (how !== 'compare') this.addToKey(source, target, how === 'read' ? 'reads' : 'writes', weight);
   }
 
   addToKey(source: UsageSource, target: KeyUse['target'], figure: KeyFigure, amount: number): void {
@@ -66,6 +101,10 @@ export class UsageWindow {
       keys: this.keys.top(keyRowsMax).map(toKeyUsage),
       isTruncated: [this.users, this.addresses].some((table) => table.hasDroppedRows || table.size > callerRowsMax),
     };
+  }
+
+  private ignores(user: string): boolean {
+    return this.onlyUser !== undefined && user !== this.onlyUser;
   }
 }
 

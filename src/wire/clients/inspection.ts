@@ -40,7 +40,10 @@ export const inspectFrame = defineFrame(27, 'inspect', {
   subject: enumField({ usage: 0, leaseOwners: 1, revisionTimes: 2 }),
   /** For `usage`: how long the node counts requests before it responds. */
   windowMs: uint(inspectionLimits.windowMsMax),
-  /** The lease ids or the revisions. */
+  /**
+   * The lease ids or the revisions. For `usage`, the UTF-8 bytes of the only user to measure, or none for all users.
+   * A node of 0.8.0 ignores those, whereas it would close the connection on a new field.
+   */
   ids: arrayField(count, inspectionLimits.idsMax),
 });
 export type InspectRequest = FrameValue<typeof inspectFrame>;

@@ -197,7 +197,10 @@ export class GrpcServer {
       if (this.callCount >= this.limits.callsMax) throw etcdErrors.tooManyRequests;
       this.beginExchange(client, stream, head);
     } catch (error) {
-      rejectStream(stream, toEtcdError(error));
+      const failure = toEtcdError(error);
+      const caller = { principal: client.slots.lastPrincipal ?? client.principal, connection: client.socket.remote };
+      this.options.server.countCall(methodsByPath.get(head.path), caller, failure);
+      rejectStream(stream, failure);
     }
   }
 
