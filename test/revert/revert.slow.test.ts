@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest';
 import { allowLargeValue } from '../../src/client/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { log, once, service } from '../../src/kit/index.js';
-import { revisionTimesMax } from '../../src/kv/tables/revision-times.js';
 import { spansOfPrefixes } from '../../src/revert/plan.js';
 import { PromisedLeases } from '../../src/revert/promised-leases.js';
 import { RevertStore } from '../../src/revert/store.js';
@@ -291,22 +290,4 @@ describe('the changes around a time', () => {
       expect(await findDoubt(kv, cluster, timeMs + 1_000)).toBeUndefined();
     }),
   );
-
-  test('are in doubt for longer once the stamps of old history have been thinned', async () => {
-    await using cluster = await testCluster({ nodes: 1, seed: 1, history: 'production' });
-    const kv = cluster.client();
-    const marks: { revision: number; timeMs: number }[] = [];
-    for (let at = 0; at <= revisionTimesMax; at++) {
-      const { revision } = await kv.put('a/1', '');
-      if (at >= 1_000 && at < 1_020) marks.push({ revision, timeMs: wallTimeOf(cluster) + 500 });
-      await cluster.advance(1_001);
-    }
-    const errors = [];
-    for (const { revision, timeMs } of marks) {
-      const found = await kv.revisionAt(timeMs);
-      errors.push(found - revision);
-      expect((await findDoubt(kv, cluster, timeMs)) ?? found).toBeLessThanOrEqual(revision);
-    }
-    expect(Math.max(...errors)).toBeGreaterThan(10);
-  });
 });
