@@ -551,14 +551,20 @@ describeWithProgram('chromium', 'the web console', (path) => {
 
   test('shows the busiest address and its key as text, on one screen', async () => {
     const key = '<img src=x onerror=alert(1)>\u001b[2J';
+    const longKey = 'long'.repeat(150);
     let isReading = true;
     const reading = (async () => {
-      for (let at = 0; isReading; at++) await Promise.all([kv.get(key), kv.get(key), kv.get(`users/${at % 20}`)]);
+      for (let at = 0; isReading; at++)
+        await Promise.all([key, key, key, longKey, longKey, `users/${at % 20}`].map((one) => kv.get(one)));
     })();
     await go('#/usage');
     await shows('<img src=x onerror=alert(1)>', region('Busiest keys').locator('tbody tr').first());
     await shows('127.0.0.1', region('Addresses').locator('tbody tr').first());
+    await shows(longKey, region('Busiest keys'));
     await screenshot('usage');
+    const isWrapped = `(cell) => { const range = new Range(); range.selectNodeContents(cell); return range.getBoundingClientRect().height > 30; }`;
+    const cells = `[...document.querySelectorAll('.usage td:not(:first-child)')]`;
+    expect(await page.evaluate(`${cells}.filter(${isWrapped}).length`)).toBe(0);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(1280);
     isReading = false;
     await reading;
