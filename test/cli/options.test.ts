@@ -80,6 +80,7 @@ describe('parsing', () => {
       'log retention',
       'log trim',
       'log untrim',
+      'log discard-partial',
       'task list',
       'task workers',
       'task show',
