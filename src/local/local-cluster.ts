@@ -176,7 +176,10 @@ export class LocalCluster {
     const entry: RunningNode = { child, exitPromise, lastLogLines, isExitExpected: false };
     this.runningById.set(nodeId, entry);
     if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLogLines);
-    child.on('message', (message) => this.options.onMessage?.(nodeId, message));
+    child.on('message', (message) => {
+      // Under `node --watch`, a child also reports the modules that it loads.
+      if (!Object.keys(message).some((name) => name.startsWith('watch:'))) this.options.onMessage?.(nodeId, message);
+    });
     this.options.onStart?.(nodeId);
   }
 

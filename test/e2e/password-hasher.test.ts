@@ -2,7 +2,8 @@
 
 import { readdirSync } from 'node:fs';
 import { constants, getPriority } from 'node:os';
-import { expect, test } from 'vitest';
+import { Worker } from 'node:worker_threads';
+import { expect, test, vi } from 'vitest';
 import { hashPasswordSync } from '../../src/certificates/passwords.js';
 import * as source from '../../src/server/access/low-priority-hasher.js';
 import type { PasswordHasher } from '../../src/server/access/password-hashers.js';
@@ -47,6 +48,19 @@ test.runIf(process.platform === 'linux' && ownPriority < constants.priority.PRIO
     expect(lowPriorityThreads()).toBe(1);
   },
 );
+
+test.runIf(process.platform === 'linux')('a check gets its own hash, whatever else the worker posts', async () => {
+  const { postMessage } = Worker.prototype;
+  const spy = vi.spyOn(Worker.prototype, 'postMessage').mockImplementation(function (this: Worker, request) {
+    const strays = [{ 'watch:import': ['file'] }, null, 'hash', { hashId: 0, hash: 'of another request' }];
+    setImmediate(() => strays.forEach((message) => this.emit('message', message)));
+    postMessage.call(this, request);
+  });
+  const hasher = compiled.createPasswordHasher((event) => expect.fail(event.error));
+  for (const text of ['first', 'second']) await expectHash(hasher, text, true);
+  expect(spy).toHaveBeenCalledTimes(2);
+  spy.mockRestore();
+});
 
 test('the thread pool takes over if the worker cannot start, which is reported once', async () => {
   // There is no hash-worker.js beside the source files.

@@ -13,6 +13,8 @@ const jobTimeoutMs = 300_000;
 /** Heap limit of one worker. A run keeps every value that its clients read, which can need over 256 MiB. */
 const heapMegabytesMax = 512;
 
+const responseKinds: readonly unknown[] = ['ran', 'shrinking', 'shrunk', 'error'] satisfies WorkerResponse['kind'][];
+
 /** A job's result, or `undefined` if the pool was stopped first. */
 export type JobResult = Exclude<WorkerResponse, { kind: 'shrinking' }> | undefined;
 
@@ -45,6 +47,8 @@ export class SimPool {
         fail(`the run did not finish within ${jobTimeoutMs / 1000} s`);
       }, jobTimeoutMs);
       const onMessage = (response: WorkerResponse): void => {
+        // Node's watch mode and preloaded modules post messages of their own (nodejs/node#65044).
+        if (!responseKinds.includes((response as Partial<WorkerResponse> | null | undefined)?.kind)) return;
         timeout.refresh();
         if (response.kind === 'shrinking') onProgress?.(response);
         else finish(response, true);

@@ -4,7 +4,7 @@
 import { Worker } from 'node:worker_threads';
 import type { ByteString } from '../../base/bytes.js';
 import { hashPassword } from '../../certificates/passwords.js';
-import type { HashRequest } from './hash-worker.js';
+import type { HashRequest, HashResponse } from './hash-worker.js';
 import type { PasswordHasher } from './password-hashers.js';
 
 type Report = (event: { readonly kind: 'passwordWorkerFailed'; readonly error: string }) => void;
@@ -24,6 +24,7 @@ class LowPriorityHasher {
   private isAvailable = process.platform === 'linux';
   private worker: Worker | undefined;
   private resolvePendingHash: ((hash: ByteString | undefined) => void) | undefined;
+  private lastHashId = 0;
   private readonly report: Report;
 
   constructor(report: Report) {
@@ -37,6 +38,7 @@ class LowPriorityHasher {
     if (worker === undefined) return Promise.resolve(undefined);
     // Posting a view would copy its whole buffer, which holds other requests.
     worker.postMessage({
+      hashId: ++this.lastHashId,
       password: new Uint8Array(password),
       salt: new Uint8Array(salt),
     } satisfies HashRequest);
@@ -47,7 +49,10 @@ class LowPriorityHasher {
   private startWorker(): Worker | undefined {
     try {
       return new Worker(new URL('./hash-worker.js', import.meta.url))
-        .on('message', (hash: ByteString) => this.settlePendingHash(hash))
+        .on('message', (message: Partial<HashResponse> | null | undefined) => {
+          // Node's watch mode and preloaded modules post messages of their own (nodejs/node#65044).
+          if (message?.hashId === this.lastHashId) this.settlePendingHash(message.hash);
+        })
         .on('error', (error) => this.disable(error))
         .on('exit', () => {
           this.worker = undefined;
