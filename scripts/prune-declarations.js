@@ -1,7 +1,8 @@
 // The last step of the build. Deletes the declaration files that no entry point of the package imports (more
-// than half of them), and the empty JavaScript files of type-only modules.
+// than half of them), and the empty JavaScript files of type-only modules. It also removes the private members from the other
+// declarations, because they would make a class of one installed version incompatible with that of another.
 
-import { readFileSync, readdirSync, rmSync } from 'node:fs';
+import { readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const root = join(import.meta.dirname, '..');
@@ -24,6 +25,14 @@ for (const { types } of Object.values(entries)) if (types !== undefined) follow(
 const dist = join(root, 'dist');
 const files = readdirSync(dist, { recursive: true }).map((name) => join(dist, name));
 for (const file of files) if (file.endsWith('.d.ts') && !needed.has(file)) rmSync(file);
+
+const privateMemberPattern = /^ +(?:#private|private (?!constructor)[^;\n]*);\n/gm;
+/** The doc comment of a removed member would otherwise describe the next one. */
+const documentedPattern = new RegExp(String.raw`^ +/\*\*(?:(?!\*/)[^])*\*/\n(?=${privateMemberPattern.source})`, 'gm');
+for (const file of needed) {
+  const text = readFileSync(file, 'utf8');
+  writeFileSync(file, text.replace(documentedPattern, '').replace(privateMemberPattern, ''));
+}
 
 const code = files.filter((file) => file.endsWith('.js'));
 const loaded = new Set(code.flatMap(importsOf).map((path) => `${path}.js`));

@@ -2,7 +2,7 @@
 // only the declared dependencies.
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { isBuiltin } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -152,6 +152,28 @@ describe('an installed package', () => {
     const declarations = filesOf(join(installed, 'dist')).filter((path) => path.endsWith('.d.ts'));
     expect(declarations).not.toEqual([]);
     expect(declarations.filter((path) => /^import .* from 'zod'/m.test(readFileSync(path, 'utf8')))).toEqual([]);
+  });
+
+  test('has types that fit those of another installed version', () => {
+    const other = join(directory, 'node_modules', 'other-kvorum');
+    cpSync(join(installed, 'dist'), join(other, 'dist'), { recursive: true, filter: (path) => !path.endsWith('.js') });
+    writeFileSync(join(other, 'package.json'), JSON.stringify({ ...manifest, version: `${manifest.version}-1` }));
+    const file = join(directory, 'versions.ts');
+    const lines = ['', '/kit', '/testing', '/server'].map(
+      (entry, at) => `import * as own${at} from 'kvorum${entry}';
+        export const fits${at}: typeof import('other-kvorum${entry}') = own${at};`,
+    );
+    writeFileSync(file, lines.join('\n'));
+    const program = ts.createProgram([file], {
+      strict: true,
+      skipLibCheck: true,
+      module: ts.ModuleKind.NodeNext,
+      target: ts.ScriptTarget.ESNext,
+      types: ['node'],
+      typeRoots: [join(root, 'node_modules/@types')],
+    });
+    const errors = program.getSemanticDiagnostics(program.getSourceFile(file));
+    expect(errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
   });
 
   test('imports only declared dependencies', () => {
