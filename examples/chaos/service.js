@@ -50,7 +50,8 @@ async function retry(action) {
       if (!KvorumError.is(error)) throw error;
       if (error.code === 'CLOSED') return;
       console.log(`retrying after ${error.code}`);
-      await kv.clock.sleep(200);
+      // The sleep fails if the client is closed meanwhile, and the next attempt then ends the loop.
+      await kv.clock.sleep(200).catch(() => undefined);
     }
   }
 }
