@@ -54,3 +54,4 @@ export { parseRangeStep, toTransactionOperation, type StepKind } from './transac
 export { readClusterUsage, usageToJson } from './usage/cluster-usage.js';
 export { inspectionMethod } from './usage/inspection.js';
 export { WaitScope } from './wait-scope.js';
+export { conditionOption } from './undefined-conditions.js';

@@ -208,7 +208,8 @@ export interface PutOptions extends WriteOptions {
   readonly keepLease?: boolean | undefined;
   /**
    * Compare-and-swap: write only if the key's `modRevision` equals this, or fail with CONFLICT. 0 means that
-   * the key must not exist, like `ifAbsent`. Default: no condition.
+   * the key must not exist, like `ifAbsent`. Default: no condition. An explicit `undefined` means that too, but warns once:
+   * for a key that may be missing, write `entry?.modRevision ?? 0`.
    */
   readonly ifRevision?: Revision | undefined;
   /**

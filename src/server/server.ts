@@ -723,6 +723,13 @@ function requireOwnMember({ nodeId, cluster }: ServerOptions): Member {
   if (!isNodeId(nodeId)) {
     throw new KvorumError('CONFIG', `${JSON.stringify(nodeId)} is not a valid node id: it must be ${nodeIdRuleText}`);
   }
+  const members: unknown = cluster.members;
+  if (!Array.isArray(members) || !members.some((member: Partial<Member> | null) => member?.nodeId !== undefined)) {
+    throw new KvorumError(
+      'CONFIG',
+      "cluster lists no member with a nodeId; create it with loadClusterFile(path), or with parseClusterConfig({ members: [{ id: 'n1', address: '127.0.0.1:7401' }] }, 'my config')",
+    );
+  }
   const own = cluster.members.find((member) => member.nodeId === nodeId);
   if (own !== undefined) return own;
   const known = cluster.members.map((member) => member.nodeId).join(', ');

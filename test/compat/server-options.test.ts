@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { withClusterDefaults } from '../../src/server/config/cluster-options.js';
 import { validateNodeConfig } from '../../src/server/config/node-config.js';
-import { defaultNodeConfig, parseClusterConfig, type NodeConfig } from '../../src/embedded/index.js';
+import { defaultNodeConfig, parseClusterConfig, startServer, type NodeConfig } from '../../src/embedded/index.js';
 
 const address = '127.0.0.1:7401';
 const parse = (raft: object): NodeConfig => parseClusterConfig({ members: [{ id: 'n1', address }], raft }, 'test').node;
@@ -80,4 +80,12 @@ describe('a cluster written by hand', () => {
       expect(withClusterDefaults(parsed)).toEqual(parsed);
     },
   );
+});
+
+test('the members of a cluster file are refused as a cluster, with the function that converts them', async () => {
+  const cluster = { members: [{ id: 'n1', address }] } as never;
+  await expect(startServer({ nodeId: 'n1', cluster, dataDirectory: 'unused' })).rejects.toMatchObject({
+    code: 'CONFIG',
+    message: expect.stringContaining('parseClusterConfig') as string,
+  });
 });

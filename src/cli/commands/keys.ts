@@ -2,6 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
+import { conditionOption } from '../../client/undefined-conditions.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
@@ -75,7 +76,14 @@ function addPutCommand(program: Command): void {
       const bytes = value === '-' ? await readStdin() : value;
       const { ifRevision, ifAbsent, lease, ttl: ttlMs, guard, timeout: timeoutMs } = flags;
       const { revision } = await withClient(flags, (client) =>
-        client.put(key, bytes, { ifRevision, ifAbsent, lease, ttlMs, guard, timeoutMs }),
+        client.put(key, bytes, {
+          ...conditionOption('ifRevision', ifRevision),
+          ifAbsent,
+          lease,
+          ttlMs,
+          guard,
+          timeoutMs,
+        }),
       );
       if (flags.json) await writeJson({ revision });
       else await writeLine(`revision ${revision}`);

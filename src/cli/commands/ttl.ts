@@ -2,6 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { escapeKey, parseKey } from '../../base/escapes.js';
+import { conditionOption } from '../../client/undefined-conditions.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import {
@@ -65,7 +66,8 @@ export function formatTimeLeft(timeMs: number): string {
 
 async function changeTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
   const { set: ttlMs = null, ifRevision, guard, timeout: timeoutMs } = flags;
-  const result = await withClient(flags, (client) => client.setTtl(key, ttlMs, { ifRevision, guard, timeoutMs }));
+  const options = { ...conditionOption('ifRevision', ifRevision), guard, timeoutMs };
+  const result = await withClient(flags, (client) => client.setTtl(key, ttlMs, options));
   if (result === undefined) return failForMissingKey(key, flags);
   if (flags.json) await writeJson(result);
   else await writeLine(`revision ${result.revision}`);

@@ -19,6 +19,7 @@ import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '..
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
 import { readFieldsAtRevision } from '../read-requests.js';
+import { warnOfUndefinedCondition } from '../undefined-conditions.js';
 import { timeLeftMs } from '../wait-scope.js';
 import * as given from './arguments.js';
 import { diffDefinitions, parseDefinitions } from './difference.js';
@@ -251,6 +252,8 @@ export class AccessClient implements Access {
   #beginChange(name: string, options: AccessChangeOptions | undefined): AccessCall {
     const call = this.#beginCall(name, options, ['ifVersion']);
     if (call.options.ifVersion !== undefined) given.checkInteger(call.options.ifVersion, 'ifVersion', 0);
+    const advice = 'pass the version of access.table(), and add "?? 0" if the table may never have been changed';
+    warnOfUndefinedCondition(call.name, 'ifVersion', options ?? {}, call.options, advice);
     return call;
   }
 

@@ -36,7 +36,26 @@ export function checkOptions<Options extends object>(
   call: string,
   known: readonly (keyof Options & string)[],
 ): Options {
-  return copyOptions(options, call, known);
+  return copyOptions(options, call, known, adviseOnForeignOption);
+}
+
+/** What replaces the options that users know from BullMQ, by call and name. */
+const adviceByForeignOption = new Map([
+  ['start delay', 'for a delay, give at: kv.clock.wallMs() + delayMs'],
+  ['start priority', 'tasks have no priorities, so give urgent ones a queue of their own, with its own workers'],
+  ['start jobId', 'use id'],
+  ['start repeat', 'use schedule() of the queue'],
+  ['start attempts', 'attempts is an option of task(), for the whole queue'],
+  ['start backoff', 'backoffMs is an option of task(), for the whole queue'],
+  ['work concurrency', 'use parallel'],
+  ['work limiter', 'use limit() of the queue'],
+  ['schedule pattern', 'use cron'],
+  ['schedule every', 'use everyMs'],
+  ['schedule tz', 'use timeZone'],
+]);
+
+function adviseOnForeignOption(call: string, name: string): string | undefined {
+  return adviceByForeignOption.get(`${call} ${name}`);
 }
 
 export function checkInteger(value: unknown, what: string, min: number, max: number): number {

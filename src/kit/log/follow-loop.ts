@@ -28,6 +28,8 @@ export interface FollowLoopHost {
   reportError(error: unknown): void;
   /** Called when the cursor was written by a batch, or no event is waiting. */
   onProgress(): void;
+  /** Called only in the first of these cases. */
+  onCommitted(): void;
 }
 
 /** An event that only other software can handle. */
@@ -180,6 +182,7 @@ export class FollowLoop {
       return;
     }
     this.#host.crashMarker.onProgress();
+    this.#host.onCommitted();
     this.#host.onProgress();
     this.#stallStreak = undefined;
     const { cursor, failure } = outcome;

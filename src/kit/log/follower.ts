@@ -45,6 +45,8 @@ export class LogFollower implements Follower {
   /** The revision that `from: 'now'` means. It is kept in case a restore removes the cursor. */
   #startRevision = Infinity;
   #isFollowing = false;
+  /** Since the last failure, it has committed a batch, or has followed until it lost its lock. */
+  #hasWorked = false;
   #lastError: ErrorRecord | undefined;
   /** The position of the last event that was reported as needing other software. */
   #reportedIncompatiblePosition = '';
@@ -156,16 +158,18 @@ export class LogFollower implements Follower {
     let registering: Promise<void> | undefined = first;
     for (let failures = 0; !signal.aborted; registering = undefined) {
       const startMs = kv.clock.nowMs();
+      this.#hasWorked = false;
       try {
         await (registering ?? this.#register());
         await this.#crashMarker.clearMark({ signal });
         const mismatch = await this.#follow();
         if (mismatch !== undefined) await this.#standBy(mismatch);
+        failures = 0;
       } catch (error) {
         if (signal.aborted) return;
         if (!KvorumError.is(error, 'CLOSED')) this.#reportError(error);
         if (isUnrecoverable(error)) this.#shutdown.end(error);
-        failures = kv.clock.nowMs() - startMs > 10_000 ? 1 : failures + 1;
+        failures = this.#hasWorked || kv.clock.nowMs() - startMs > 10_000 ? 1 : failures + 1;
         if (!(await sleepUnlessAborted(kv.clock, backoffMs(kv.clock, failures, 100, 5_000), signal))) return;
       }
     }
@@ -221,6 +225,7 @@ export class LogFollower implements Follower {
       (withdrawing ??= marker.clearMark({ timeoutMs: lockReleaseMsMax }).catch(() => undefined));
     const onLost = (): void => {
       if (!KvorumError.is(lock.signal.reason, 'CLOSED')) marker.onLockLost();
+      this.#hasWorked ||= this.#isFollowing;
       // A closing client accepts requests only until it has revoked its leases, so this cannot wait.
       void withdraw();
       shutdown.end(lock.signal.reason);
@@ -245,6 +250,7 @@ export class LogFollower implements Follower {
       crashMarker: this.#crashMarker,
       reportError: (error) => this.#errors.emit(error),
       onProgress: () => (this.#lastError = undefined),
+      onCommitted: () => (this.#hasWorked = true),
     });
     const { endSignal } = this.#shutdown;
     let onEnded = (): void => undefined;

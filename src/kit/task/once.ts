@@ -8,7 +8,7 @@ import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
-import { schemalessSerializer } from '../common/values.js';
+import { encodeRequiredResult, schemalessSerializer } from '../common/values.js';
 import { TaskKeys } from './stored/layout.js';
 import { buildMoveToEnd } from './stored/moves.js';
 import { parseTaskRecord } from './stored/records.js';
@@ -75,7 +75,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
         throw new KvorumError('CONFLICT', message, { details: { id, reason: 'reusedId' } });
       }
     }
-    const payload = schemalessSerializer.encode('the result of once', layout.prefix + id, await fn(tx));
+    const payload = encodeRequiredResult('the result of once', layout.prefix + id, await fn(tx));
     const nowMs = time.wallMs();
     const record = { header: { hash, createdMs: nowMs }, payload };
     for (const { put, value } of buildMoveToEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);

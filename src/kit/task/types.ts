@@ -36,7 +36,7 @@ export interface TaskOptions<
 > extends RetryOptions {
   /** The schema of the input, alone or as `{ schema, codec, version, upgrade }`. */
   readonly input: Input;
-  /** The schema of the result. Without one, any value that JSON or MessagePack can hold is accepted. */
+  /** The schema of the result. Without one, a result is stored if JSON or MessagePack can hold it, and is otherwise dropped with a warning. */
   readonly output?: Output;
   /** The codec of `input` and `output`, unless they have their own. Default `json`. */
   readonly codec?: CodecName | Codec<never> | undefined;

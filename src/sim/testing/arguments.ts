@@ -27,8 +27,9 @@ export function checkClusterOptions(options: TestClusterOptions): {
   readonly roundTripMs: number;
   readonly isRealTime: boolean;
   readonly productionHistory: boolean;
+  readonly startDateMs: number | undefined;
 } {
-  copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time', 'history']);
+  copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time', 'startDate', 'history']);
   const { time = 'virtual', history = 'short' } = options;
   if (!['virtual', 'real'].includes(time)) {
     throw invalidArgumentError(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
@@ -39,10 +40,19 @@ export function checkClusterOptions(options: TestClusterOptions): {
   return {
     productionHistory: history === 'production',
     isRealTime: time === 'real',
+    startDateMs: options.startDate === undefined ? undefined : checkStartDate(options.startDate),
     nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
     seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),
     roundTripMs: checkInteger(options.roundTripMs, 'roundTripMs', 0, addedRoundTripMsMax, 0),
   };
+}
+
+function checkStartDate(date: unknown): number {
+  const timeMs = date instanceof Date ? date.getTime() : date;
+  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs < Date.UTC(2200, 0)) return Math.floor(timeMs);
+  throw invalidArgumentError(
+    `startDate must be a Date or Unix milliseconds in the years 1970 to 2199, not ${describeArgument(timeMs)}`,
+  );
 }
 
 /**

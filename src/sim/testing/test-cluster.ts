@@ -111,11 +111,13 @@ export class TestCluster implements AsyncDisposable {
     nodes,
     roundTripMs,
     productionHistory = false,
+    startDateMs,
   }: {
     readonly seed: number;
     readonly nodes: number;
     readonly roundTripMs: number;
     readonly productionHistory?: boolean;
+    readonly startDateMs?: number | undefined;
   }) {
     this.#settleAroundSkipMs = settleAroundSkipMs + settleAroundSkipRoundTrips * roundTripMs;
     this.seed = seed;
@@ -124,14 +126,21 @@ export class TestCluster implements AsyncDisposable {
     this.#time = new VirtualTime(this.#world, () => this.#takeViolationError());
     this.#pendingCalls = new PendingCalls();
     this.#membership = new Membership(this.#world, roundTripMs, (condition) => this.#waitFor(condition, {}));
+    if (startDateMs !== undefined) this.#setDate(startDateMs);
   }
 
   /** @internal Use the option `time`. */
   followRealTime(): void {
-    this.#clocks.wallOffsetMs = realWallMs() - Math.floor(this.now);
+    const hasDate = this.#nodeWallOffsetMs === 0;
+    if (!hasDate) this.#setDate(realWallMs());
+    this.#time.followRealTime();
+  }
+
+  /** Sets the wall clocks of the nodes and of the clients, of which there must be none yet. */
+  #setDate(dateMs: number): void {
+    this.#clocks.wallOffsetMs = dateMs - Math.floor(this.now);
     this.#membership.jumpWallClocks(this.#clocks.wallOffsetMs - wallStartMs);
     this.#nodeWallOffsetMs = 0;
-    this.#time.followRealTime();
   }
 
   /** The names of all current nodes. */

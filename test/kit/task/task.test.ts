@@ -314,20 +314,17 @@ describe('bad input', () => {
   test('that is stored makes a dead letter at once, and foreign keys block nothing', async () => {
     await using f = await setUp();
     await task(f.kv, 'jobs/', { input: z.number() }).start(5, { id: 'number' });
-    for (const id of ['corrupt', 'huge', 'function', 'writes']) await f.jobs.start(id, { id });
+    for (const id of ['corrupt', 'writes']) await f.jobs.start(id, { id });
     await f.kv.batch(
       ['t/corrupt', 'q/0/junk', 'at/junk', 'run/junk'].map((key) => ({ put: `jobs/${key}`, value: '?' })),
     );
     f.jobs.work((input, { tx }) => {
       if (input === 'writes') for (const key of 'abc') tx.put(key, new Uint8Array(1_000_000));
-      return { huge: 'x'.repeat(600_000), function: boom }[input];
     });
     await (await f.jobs.start('good')).result();
     const dead = await f.jobs.list('dead').all();
     expect(dead.map(({ id, attempts, error }) => `${id} ${attempts} ${error?.code}`)).toEqual([
       'corrupt 1 INVALID_VALUE',
-      'function 1 INVALID_ARGUMENT',
-      'huge 1 TOO_LARGE',
       'number 1 INVALID_VALUE',
       'writes 1 TOO_LARGE',
     ]);

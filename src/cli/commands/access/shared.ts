@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander';
 import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
+import { conditionOption } from '../../../client/undefined-conditions.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
@@ -27,7 +28,7 @@ export async function applyChange(
   done: string,
   action: (access: Access, options: AccessChangeOptions, client: Kvorum) => Promise<AccessVersion>,
 ): Promise<void> {
-  const options = flags.ifVersion === undefined ? {} : { ifVersion: flags.ifVersion };
+  const options = conditionOption('ifVersion', flags.ifVersion);
   const { version } = await withClient(flags, (client) => action(client.access, options, client));
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }

@@ -108,7 +108,7 @@ export class Reindexer<Value> {
       this.#options,
     );
     this.#notDropped.set(index, [
-      { key, createRevision: state?.createRevision, value: { '!=': index.encodeState('drop') } },
+      { key, createRevision: state?.createRevision ?? 0, value: { '!=': index.encodeState('drop') } },
     ]);
     return index.isBuilt(index.decodeState(state));
   }

@@ -3,6 +3,7 @@
 import { z } from 'zod';
 import { fromByteString, type ByteString } from '../../../base/bytes.js';
 import { ConflictError } from '../../../client/index.js';
+import { conditionOption } from '../../../client/internal.js';
 import { parseCondition, parseGuard } from '../headers.js';
 import * as parameter from '../parameters.js';
 import { problemReply } from '../problem.js';
@@ -74,7 +75,10 @@ async function getTtl(context: RouteContext, key: ByteString): Promise<Reply> {
 
 async function setTtl(context: RouteContext, key: ByteString, ttlMs: number | null): Promise<Reply> {
   const { headers } = context.request;
-  const options = { ...toClientOptions(context, parseGuard(headers)), ifRevision: parseCondition(headers)?.revision };
+  const options = {
+    ...toClientOptions(context, parseGuard(headers)),
+    ...conditionOption('ifRevision', parseCondition(headers)?.revision),
+  };
   try {
     const result = await context.backend.withClient(context.callOptions.principal, (client) =>
       client.setTtl(fromByteString(key), ttlMs, options),

@@ -15,6 +15,7 @@ import { hasNeverRun } from '../stored/first-run.js';
 import { readCurrentHistory } from '../stored/history.js';
 import { firstFinishedStepAfterUndone, hasFinishedWork } from '../stored/journal.js';
 import { TaskKeys, parseTimedKey, taskStates, timedKey } from '../stored/layout.js';
+import { warnOfDistantTime } from '../queue/distant-times.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from '../queue/limits.js';
 import { locateTask, findLocation, type LocatedTask, type TaskLocation } from '../stored/locate.js';
 import { buildMoveToDelayed, buildReturnToReady } from '../stored/moves.js';
@@ -206,6 +207,7 @@ export class TaskAdmin {
   async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
     const dueMs = checkTime(at);
+    warnOfDistantTime(this.#kv.clock, `the new time of the task ${layout.prefix}${id}`, at);
     const plan = ({ record, location }: LocatedTask): StateChangePlan => {
       if (location?.state !== 'delayed' || !hasNeverRun(location.queueEntry, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;

@@ -21,6 +21,7 @@ import {
   requestedDelayMs,
 } from '../stored/errors.js';
 import type { StepState } from '../stored/journal.js';
+import { dropResult } from './dropped-results.js';
 import type { KnownMismatches } from './known-mismatches.js';
 import { newerInputMessage } from '../stored/older-workers.js';
 import { noPayload, type TaskFailure } from '../stored/records.js';
@@ -187,9 +188,8 @@ export class TaskExecution {
       try {
         return outputFormat.encode('the result of task', this.#id, value);
       } catch (error) {
-        const isMismatch =
-          isContinued && outputFormat !== schemalessSerializer && KvorumError.is(error, 'INVALID_ARGUMENT');
-        throw isMismatch ? JournalMismatch.causedBy(error) : error;
+        if (outputFormat === schemalessSerializer) return dropResult(this.#host.queue, error);
+        throw isContinued && KvorumError.is(error, 'INVALID_ARGUMENT') ? JournalMismatch.causedBy(error) : error;
       }
     });
   }

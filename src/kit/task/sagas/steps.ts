@@ -6,7 +6,7 @@ import type { TransactionScope } from '../../../client/index.js';
 import { requireScopeControl } from '../../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../../common/arguments.js';
 import { Fatal } from '../../common/errors.js';
-import { schemalessSerializer } from '../../common/values.js';
+import { encodeRequiredResult, schemalessSerializer } from '../../common/values.js';
 import { withSpan, type TracedOperation } from '../../common/tracer.js';
 import { defineChildrenStep } from './children.js';
 import type { Claim } from '../attempt/claim.js';
@@ -204,7 +204,7 @@ export class StepRunner {
       id,
       (tx) => run({ tx, id, attempt: claim.attempt, signal: this.#run.signal }),
       (result, draft) => {
-        const payload = rethrowAsFatal(() => schemalessSerializer.encode('the result of step', id, result));
+        const payload = rethrowAsFatal(() => encodeRequiredResult('the result of step', id, result));
         return claim.appendToJournal({ kind: 'run', step: index, name }, payload, draft);
       },
     );

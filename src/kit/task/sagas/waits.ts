@@ -13,6 +13,7 @@ import { JournalMismatch } from '../stored/errors.js';
 import { buildRemoveMessageSteps, planRejection, readNextMessage } from '../stored/messages.js';
 import { noPayload, type StepFunctionNames, type TaskFailure } from '../stored/records.js';
 import type { HandlerRun } from '../attempt/run.js';
+import { warnOfDistantTime } from '../queue/distant-times.js';
 import { checkTime, type QueueContext } from '../queue/settings.js';
 import type { ReceiveOptions, TaskWait } from '../types.js';
 
@@ -49,6 +50,8 @@ export function defineSleep(duration: unknown, isRecorded: boolean): WaitDefinit
     decode: () => undefined,
     async execute(site) {
       const { claim, stepIndex, stepName } = site;
+      if (!isRecorded && duration instanceof Date)
+        warnOfDistantTime(site.queue.kv.clock, `the end of the sleep ${JSON.stringify(stepName)}`, duration);
       const wait = await resumeOrCreateWait(site, 'sleep', deadline, claim.journal.interruptedWaitAt(stepIndex));
       const relativeDelay = typeof duration === 'number' ? { sinceMs: wait.sinceMs, untilMs: wait.untilMs } : undefined;
       if (await hasExpired(site, wait))

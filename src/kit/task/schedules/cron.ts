@@ -27,8 +27,10 @@ function checkCron(value: unknown): string {
   const fields = typeof value === 'string' && value.length <= cronCharactersMax ? value.trim().split(/\s+/) : [];
   // Croner takes text with a colon for a date.
   if (fields.length !== 5 || fields.some((field) => field.includes(':'))) {
+    const advice =
+      fields.length === 6 ? '; there is no field for seconds, so leave it out, or use everyMs instead' : '';
     throw invalidArgumentError(
-      `cron must have five fields (minute, hour, day, month, weekday) and at most ${cronCharactersMax} characters, such as '0 9 * * MON-FRI', not ${describeArgument(value)}`,
+      `cron must have five fields (minute, hour, day, month, weekday) and at most ${cronCharactersMax} characters, such as '0 9 * * MON-FRI', not ${describeArgument(value)}${advice}`,
     );
   }
   const cron = fields.join(' ');

@@ -10,6 +10,7 @@ import { fingerprint, newId, waitForStableIds } from '../../common/ids.js';
 import { kitLimits } from '../../common/limits.js';
 import type { StoredTrace } from '../../common/trace-context.js';
 import { traceCreation, type TraceSource } from '../../common/tracer.js';
+import { warnOfDistantTime } from '../queue/distant-times.js';
 import { longestKeepMs, readWorkers } from '../queue/queue-workers.js';
 import { buildMoveToDelayed, buildMoveToReady } from '../stored/moves.js';
 import { encodeStoredRecord, parseTaskRecord } from '../stored/records.js';
@@ -53,10 +54,12 @@ export class TaskStarter {
     const { kv, layout, inputFormat } = this.#queue;
     const given = checkOptions(options, 'start', ['id', 'key', 'at']);
     const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
+    const dueMs = given.at === undefined ? undefined : checkTime(given.at);
+    if (given.at !== undefined) warnOfDistantTime(kv.clock, `at of the task ${layout.prefix}${id}`, given.at);
     return {
       id,
       key: given.key === undefined ? undefined : checkName(given.key, 'key'),
-      dueMs: given.at === undefined ? undefined : checkTime(given.at),
+      dueMs,
       input: inputFormat.encode('start', layout.prefix + id, value),
       inputHash: fingerprint(value),
       trace: traceOf(layout.prefix, id),

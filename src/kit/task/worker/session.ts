@@ -63,6 +63,8 @@ type LoopName = (typeof loopNames)[number];
 export class WorkerSession {
   /** The session ended because the cluster was out of reach. */
   hasLostContact = false;
+  /** The session has completed a task, or was healthy until it lost its registration. Its successor will probably work too. */
+  hasWorked = false;
   readonly #host: ExecutionHost;
   readonly #slots: ExecutionSlots;
   readonly #lease: Lease;
@@ -140,6 +142,7 @@ export class WorkerSession {
       onClaimed: (claimed, isAlone) => {
         const claim = new Claim(claimHost, claimed);
         const done = slots.start(claim, { isAlone, isStopped: this.#drainController.signal.aborted }, fail);
+        if (!this.hasWorked) void done.then(() => (this.hasWorked ||= !signal.aborted));
         const { countedAtMs } = claimed;
         if (!this.#limiter.isLimited) return;
         void done.then(() => {
@@ -201,6 +204,7 @@ export class WorkerSession {
     // After a stall the tasks stay claimed, and their attempts count as they do when a worker dies.
     const isAbandoned = isLeaseLost && stalls.hasStalled;
     stalls.stop();
+    this.hasWorked ||= this.#hasSeenWorkers && KvorumError.is(reason, 'LEASE_NOT_FOUND');
     this.hasLostContact = !isAbandoned && (isLeaseLost || isTransient(reason));
     for (const { execution } of this.#slots.activeExecutions.toArray()) {
       execution.claim.isLost ||= isAbandoned;

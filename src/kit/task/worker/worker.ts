@@ -87,9 +87,11 @@ export class Worker implements Running<WorkerStatus> {
     const { clock } = this.#host.queue.kv;
     for (let failures = 1; ; failures++) {
       const startedMs = clock.nowMs();
+      const earlierSession = this.#session;
       const reason = await this.#runSession(ttlMs).catch((error: unknown) => error);
       this.#state = 'connecting';
-      if (clock.nowMs() - startedMs > 60_000) failures = 1;
+      const hasWorked = this.#session !== earlierSession && this.#session?.hasWorked === true;
+      if (hasWorked || clock.nowMs() - startedMs > 60_000) failures = 1;
       // Closing the client revokes the lease first, so the reason is reported only if the client stays open.
       if (!(await sleepUnlessAborted(clock, backoffMs(clock, failures, 100, 5_000), this.#closeController.signal)))
         break;
