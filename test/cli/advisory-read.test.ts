@@ -1,14 +1,16 @@
 // Reads that only improve a command's message.
 
-import { afterEach, expect, test, vi } from 'vitest';
+import { beforeEach, expect, test, vi, type MockInstance } from 'vitest';
 import { tryAdvisoryRead, type AdvisoryRead } from '../../src/cli/advisory-read.js';
-import { printMessage } from '../../src/cli/terminal/output.js';
 import { testCluster } from '../../src/sim/index.js';
 
-vi.mock('../../src/cli/terminal/output.js', () => ({ printMessage: vi.fn() }));
-afterEach(() => vi.mocked(printMessage).mockClear());
+let write: MockInstance<typeof process.stderr.write>;
+beforeEach(() => {
+  write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  return () => write.mockRestore();
+});
 
-const messages = () => vi.mocked(printMessage).mock.calls.flat();
+const messages = () => write.mock.calls.map(([text]) => String(text).trimEnd());
 const subject = 'the check';
 
 test('a read that fails or hangs is skipped within a second, with a message', async () => {

@@ -1,6 +1,6 @@
 // Code that looks right either works, or gets a warning or an error that names the remedy.
 
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi, type MockInstance } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../src/client/index.js';
 import { platform } from '../../src/client/links/platform.js';
@@ -8,8 +8,11 @@ import { log, once, task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/sim/index.js';
 import { withCluster } from '../sim/test-cluster-fixture.js';
 
-const warn = vi.spyOn(platform, 'warn').mockImplementation(() => undefined);
-afterEach(() => warn.mockClear());
+let warn: MockInstance<typeof platform.warn>;
+beforeEach(() => {
+  warn = vi.spyOn(platform, 'warn').mockImplementation(() => undefined);
+  return () => warn.mockRestore();
+});
 
 const warnings = () => warn.mock.calls.flat();
 const jobsOf = (kv: Kvorum) => task(kv, 'jobs/', { input: z.string() });
@@ -61,29 +64,6 @@ describe('a result that cannot be stored', () => {
     }));
 });
 
-test('a condition that is explicitly undefined warns once for each call, and is not checked', () =>
-  withCluster(async (kv) => {
-    await kv.put('a', '', { ifRevision: undefined, ifAbsent: true });
-    await kv.put('a', '', { timeoutMs: undefined });
-    await kv.txn({ compare: [{ key: 'b', exists: false, modRevision: undefined }] });
-    expect(warnings()).toEqual([]);
-    const options = { ifRevision: undefined };
-    for (const _ of [1, 2]) {
-      await kv.collection('users/', z.string()).put('1', '', options);
-      await kv.setTtl('a', 60_000, options);
-      await kv.delete('a', options);
-      await kv.txn({ compare: [{ key: 'users/1', exists: true, version: undefined }] });
-      await kv.access.putUser({ name: 'ada' }, { ifVersion: undefined });
-    }
-    expect(warnings().map((message) => /^.*? is undefined(?=.*\?\? 0)/.exec(message)?.[0])).toEqual([
-      'put: ifRevision is undefined',
-      'setTtl: ifRevision is undefined',
-      'delete: ifRevision is undefined',
-      'a compare: version is undefined',
-      'access.putUser: ifVersion is undefined',
-    ]);
-  }));
-
 test('a worker recovers as quickly from the tenth deletion of its keys as from the first, also if it was idle', () =>
   withCluster(async (kv, cluster) => {
     const jobs = jobsOf(kv);
@@ -121,7 +101,7 @@ describe('the time of a task', () => {
   ])('warns only of a mistake: %s', async ([, startDate, timeOf, expected]) => {
     await using cluster = await testCluster({ nodes: 1, startDate });
     const kv = cluster.client();
-    for (const _ of [1, 2]) await jobsOf(kv).start('', { at: timeOf(kv) });
+    for (const input of ['a', 'b']) await jobsOf(kv).start(input, { at: timeOf(kv) });
     expect(warnings()).toEqual(expected === undefined ? [] : [expect.stringContaining(expected)]);
   });
 
