@@ -7,7 +7,7 @@ import type { Kvorum } from '../../src/client/index.js';
 import { kitLimits } from '../../src/kit/common/limits.js';
 import { log, once, task } from '../../src/kit/index.js';
 import { encodeEvent, LogKeys } from '../../src/kit/log/layout.js';
-import { trimAll } from '../../src/kit/log/retention.js';
+import { trim, trimAll } from '../../src/kit/log/retention.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { added, dayMs, keysBelow, schemas, withNode } from './log-fixture.js';
 
@@ -71,8 +71,8 @@ test('published events', async () => {
 });
 
 test.for([
-  { shape: 'five appends', appends: 5, length: 1, count: 200, backlogMax: 300 },
-  { shape: 'one append of five events', appends: 1, length: 5, count: 300, backlogMax: 1_000 },
+  { shape: 'five appends', appends: 5, length: 1, count: 100, backlogMax: 300 },
+  { shape: 'one append of five events', appends: 1, length: 5, count: 150, backlogMax: 700 },
 ])('finished streams of $shape', async ({ appends, length, count, backlogMax }) => {
   const backlog = await measureBacklog(async (kv) => {
     await keepTrimming(kv, 1);
@@ -106,6 +106,27 @@ test('finished tasks', async () => {
   });
   expect(backlog).toBeLessThan(1_500);
 });
+
+test.for([70, 700])('one hourly sweep deletes what %i tasks have left', (count) =>
+  withNode(async (kv, cluster) => {
+    const leftovers = (id: number): string[] => [`h/${id}\0step`, `m/${id}\u00001/sent`, `kh/${id}`, `loc/${id}`];
+    await kv.batch(
+      upTo(count)
+        .flatMap(leftovers)
+        .map((key) => ({ put: `jobs/${key}`, value: '' })),
+    );
+    await using _worker = task(kv, 'jobs/', { input: z.number() }).work(() => undefined);
+    await cluster.advance(10_000);
+    expect((await keysBelow(kv, 'jobs/')).filter((key) => /^jobs\/(h|m|kh|loc)\//.test(key))).toEqual([]);
+  }),
+);
+
+test.for([100, 1_000])('%i keys with a TTL leave a constant number of leases', (count) =>
+  withNode(async (kv, cluster) => {
+    for (const at of upTo(count)) await Promise.all([kv.put(`k${at}`, '', { ttlMs: 1_000 }), cluster.advance(20)]);
+    expect((await kv.leases()).length).toBeLessThanOrEqual(44);
+  }),
+);
 
 /** Counts the reads and commits of a client from now on, and how many of them were ever pending together. */
 function countRequests(kv: Kvorum): { total: number; pendingMax: number } {
@@ -161,21 +182,39 @@ test.for([
   }),
 );
 
-test.for([500, 1_500, 4_000, 8_500])(
-  'a trim that reads in parallel stops at a recent event at index %i',
-  (recentIndex) =>
-    withNode(async (kv, cluster) => {
-      await cluster.skip(2 * dayMs);
-      const publish = (at: number) => {
-        const timeMs = kv.clock.wallMs() - (at === recentIndex ? 0 : 2 * dayMs);
-        return { putStamped: keys.eventsPrefix, value: encodeEvent({ id: `${at}`, type: 'Added', timeMs }) };
-      };
-      await log(kv, keys.prefix, schemas).setRetention(dayMs);
-      for (const first of upTo(100)) await kv.batch(upTo(100).map((at) => publish(100 * first + at)));
-      await trimAll(kv, keys);
-      expect(await kv.count({ prefix: keys.eventsPrefix })).toBe(10_000 - recentIndex);
-    }),
+test.for([500, 1_500, 4_000, 8_500])('a trim stops at event %i if it is recent', (recentIndex) =>
+  withNode(async (kv, cluster) => {
+    await cluster.skip(2 * dayMs);
+    const publish = (at: number) => {
+      const timeMs = kv.clock.wallMs() - (at === recentIndex ? 0 : 2 * dayMs);
+      return { putStamped: keys.eventsPrefix, value: encodeEvent({ id: `${at}`, type: 'Added', timeMs }) };
+    };
+    await log(kv, keys.prefix, schemas).setRetention(dayMs);
+    for (const first of upTo(100)) await kv.batch(upTo(100).map((at) => publish(100 * first + at)));
+    await trimAll(kv, keys);
+    expect(await kv.count({ prefix: keys.eventsPrefix })).toBe(10_000 - recentIndex);
+  }),
 );
+
+test('a round lists the followers again after another writer has changed the settings of the log', () =>
+  withNode(async (kv, cluster) => {
+    const events = log(kv, keys.prefix, schemas);
+    const setCursor = (position: string): Promise<unknown> =>
+      kv.put(keys.cursorKey('f'), JSON.stringify({ kind: 'follow', position, types: [] }));
+    for (const stream of ['a', 'b']) {
+      for (const expected of [0, 501]) await events.append(stream, upTo(501).map(added), { expected });
+      await events.finish(stream, { expected: 1_002 });
+    }
+    await setCursor('f'.repeat(20));
+    await cluster.skip(2 * dayMs);
+    await events.setRetention(dayMs);
+    const chain = {};
+    await trim(kv, keys, chain);
+    await setCursor('');
+    await events.setRetention(dayMs + 1);
+    for (const _ of upTo(3)) await trim(kv, keys, chain);
+    expect(await kv.count({ prefix: keys.streamsPrefix })).toBe(1_002);
+  }));
 
 test('consecutive rounds list the followers once, and still spare what a new follower needs', () =>
   withNode(async (kv, cluster) => {

@@ -364,6 +364,27 @@ export const eventLogMutants: readonly Mutant[] = [
     edits: [{ file: 'kit/log/trim-events.ts', find: 'hasPassedStreams || deletes', replace: 'deletes' }],
   },
   {
+    id: 'KL34b',
+    name: 'a trim that reads in parallel passes over a recent event',
+    test: { file: 'test/kit/steady.slow.test.ts', name: 'a trim stops at event 1500 if it is recent' },
+    edits: [{ file: 'kit/log/trim-events.ts', find: 'if (!isWhole) break;', replace: 'if (!isWhole) continue;' }],
+  },
+  {
+    id: 'KL34c',
+    name: 'a trim relies on old cursors after the settings of the log have changed',
+    test: {
+      file: 'test/kit/steady.slow.test.ts',
+      name: 'a round lists the followers again after another writer has changed the settings of the log',
+    },
+    edits: [
+      {
+        file: 'kit/log/retention.ts',
+        find: 'chain.aboutRevision !== entry.modRevision',
+        replace: 'chain.aboutRevision === undefined',
+      },
+    ],
+  },
+  {
     id: 'KL35',
     name: 'an append continues a stream that is half deleted',
     test: { file: retention, name: 'that is long disappears at once, and another process completes its deletion' },
