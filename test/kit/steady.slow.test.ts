@@ -212,7 +212,7 @@ test('a round lists the followers again after another writer has changed the set
     await trim(kv, keys, chain);
     await setCursor('');
     await events.setRetention(dayMs + 1);
-    for (const _ of upTo(3)) await trim(kv, keys, chain);
+    for (let round = 0; round < 3; round++) await trim(kv, keys, chain);
     expect(await kv.count({ prefix: keys.streamsPrefix })).toBe(1_002);
   }));
 
