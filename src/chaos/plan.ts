@@ -4,6 +4,9 @@
 
 import { Prng } from '../base/prng.js';
 
+/** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
+export const runMinutesMax = 180;
+
 /** The target of a fault: one node, chosen by role, or several nodes. */
 export type FaultScope = 'leader' | 'follower' | 'any' | 'majority' | 'all';
 

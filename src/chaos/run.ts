@@ -42,6 +42,7 @@ import type { LockRecord } from './lock-check.js';
 import type { LeaseRecord } from './lease-check.js';
 import type { WatcherRecord } from './watch-check.js';
 import { formatCount } from './format.js';
+import type { KillCoverageByMoment } from './unkilled-writes.js';
 
 export interface ChaosOptions {
   readonly plan: ChaosPlan;
@@ -117,6 +118,8 @@ export interface ChaosEvidence {
   readonly keyHistory?: KeyHistory | undefined;
   /** The programs' changes during the faults, without locks and registrations. `undefined` if it is unknown. */
   readonly programChangeCount?: number | undefined;
+  /** The kinds of write that the programs made during the faults of a thorough run, and their kills. */
+  readonly killCoverage?: KillCoverageByMoment | undefined;
   /** Set if the programs had a lease that no fault outlasted. */
   readonly untestedLease?: UntestedLease | undefined;
   /** The command line that repeats the plan. */
@@ -166,6 +169,7 @@ export class ChaosRun {
   private observerBeforeLoss: ClusterObserver | undefined;
   private clusterLoss: ClusterLoss | undefined;
   private mirrorResult: MirrorResult | undefined;
+  private killCoverage: KillCoverageByMoment | undefined;
   private readonly injector: FaultInjector;
   private readonly programObserver: ProgramObserver | undefined;
   private readonly interruptController = new AbortController();
@@ -322,7 +326,7 @@ export class ChaosRun {
     else if (!signal.aborted) await scenario.run(context);
   }
 
-  private runPlan(): Promise<void> {
+  private async runPlan(): Promise<void> {
     const { isPaced, faults, durationMs } = this.options.plan;
     if (isPaced !== true) return this.injector.run(faults);
     const pacing = {
@@ -330,7 +334,18 @@ export class ChaosRun {
       hasServed: (afterNs: number) => this.lastServedCallNs > afterNs,
       changeCount: () => this.programObserver?.activity.changeCount ?? 0,
     };
-    return this.injector.runPaced(this.options.plan, pacing, this.programObserver);
+    await this.injector.runPaced(this.options.plan, pacing, this.programObserver);
+    this.killCoverage = this.measureKillCoverage();
+  }
+
+  /** Leaves out the writes before the first fault, which only set up the test. */
+  private measureKillCoverage(): KillCoverageByMoment | undefined {
+    const { isThorough, faults } = this.options.plan;
+    const hasKills = isThorough === true && faults.some(({ kind }) => kind === 'app-kill');
+    if (!hasKills || this.programObserver === undefined) return undefined;
+    const { afterWrite, beforeWrite } = this.programObserver.kindsByMoment;
+    const fromNs = this.faults[0]?.fromNs ?? 0;
+    return { afterWrite: afterWrite.measureCoverage(fromNs), beforeWrite: beforeWrite.measureCoverage(fromNs) };
   }
 
   /** Counts from the first fault on, because what a service writes at its first start does not show that it worked. */
@@ -383,6 +398,7 @@ export class ChaosRun {
       ...(programs === undefined ? {} : { programs: programs.records() }),
       keyHistory: this.programObserver?.history,
       programChangeCount: this.countProgramChanges(),
+      killCoverage: this.killCoverage,
       untestedLease: this.injector.untestedLease,
       repeatCommand,
       statePeriods: seen.flatMap(({ statePeriods }) => statePeriods),

@@ -1,6 +1,7 @@
 // Names the kinds of fault that a run with the user's programs had planned and did not inject. No side effects.
 
 import { defaultCallTimeoutMs } from '../client/engine/limits.js';
+import type { FaultRecord } from './faults/injector.js';
 import type { FaultName, PlannedFault } from './plan.js';
 import type { ChaosEvidence } from './run.js';
 
@@ -32,16 +33,23 @@ function describePacedFault(fault: PlannedFault, isThorough: boolean): string {
   return kind === 'pause' ? 'paused nodes' : `${kind} connections`;
 }
 
+function isSameKind({ kind, programs }: FaultRecord, planned: PlannedFault): boolean {
+  return kind === planned.kind && (planned.appId === undefined || programs?.includes(planned.appId) === true);
+}
+
 /** Returns a warning, or `undefined` if the run has reached every kind. */
 export function describeUnreachedFaults({ plan, faults, programs = [] }: ChaosEvidence): string | undefined {
   if (!programs.some(({ role }) => role !== 'check')) return undefined;
   const { isPaced = false, isThorough = false } = plan;
   const describe = (fault: PlannedFault): string => (isPaced ? describePacedFault(fault, isThorough) : fault.kind);
-  const recordById = new Map(faults.filter(({ done }) => done === 'done').map((record) => [record.id, record]));
+  const done = faults.filter((record) => record.done === 'done');
+  const recordById = new Map(done.map((record) => [record.id, record]));
   const isReached = (fault: PlannedFault): boolean => {
+    // A fault that outlasts a lease is not in the plan, but it pauses a service too, and the verdict lists it by its kind.
+    if (!isPaced || fault.kind === 'app-pause') return done.some((record) => isSameKind(record, fault));
     const record = recordById.get(fault.id);
     // The end of the run can cut a long outage short.
-    const isLongOutage = isPaced && fault.durationMs > defaultCallTimeoutMs;
+    const isLongOutage = fault.durationMs > defaultCallTimeoutMs;
     return record !== undefined && (!isLongOutage || record.toNs - record.fromNs > defaultCallTimeoutMs * 1e6);
   };
   const reached = new Set(plan.faults.filter(isReached).map(describe));

@@ -29,6 +29,7 @@ import {
   wereProgramsIdle,
   type ProgramExposure,
 } from './program-check.js';
+import { describeUnkilledWrites } from './unkilled-writes.js';
 import { describeUnreachedFaults } from './unreached-faults.js';
 import { checkWatcherRecords } from './watch-check.js';
 import { formatCount, formatDuration, formatNumber, formatPercent } from './format.js';
@@ -109,6 +110,11 @@ export function evaluateRun(evidence: ChaosEvidence, scenarioChecks: readonly Ch
   const programs = (evidence.programs ?? []).map((record) => measureExposure(record, evidence.faults));
   const overall = mergeProgramChecks(overallVerdict(evidence, checks, coverage), ofPrograms, programs, evidence);
   const warnings = collectWarnings(evidence, coverage, programs);
+  const { killCoverage, isInterrupted, plan } = evidence;
+  if (overall.result === 'holds' && killCoverage !== undefined && !isInterrupted) {
+    const unkilled = describeUnkilledWrites(killCoverage, plan.durationMs);
+    if (unkilled !== undefined) warnings.push(unkilled);
+  }
   return { headline: overall.summary, ...overall, checks: [...ofPrograms, ...checks], coverage, programs, warnings };
 }
 

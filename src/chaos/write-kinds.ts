@@ -17,11 +17,20 @@ export interface WriteKind {
   missCount: number;
 }
 
+export interface KillCoverage {
+  readonly kindCount: number;
+  /** A key of each kind that has had no kill. */
+  readonly unkilledKeys: readonly string[];
+  /** How many of those kinds did not come although kills have waited for them repeatedly. */
+  readonly elusiveCount: number;
+}
+
 /** Keys are grouped by their first word, their first two words, and so on up to this number. */
 const wordsMax = 5;
 const wordLengthMax = 40;
 const inspectedKeysMax = 32;
 const kindsMax = 500;
+const elusiveMissesMin = 3;
 /** Longer than the fault that outlasts a lease of the default TTL, during which a service writes nothing. */
 const recentNs = 30e9;
 
@@ -73,6 +82,17 @@ export class WriteKinds {
     return [...this.kinds.values()]
       .filter(({ lastSeenNs }) => lastSeenNs >= fromNs)
       .sort((a, b) => this.rank(a) - this.rank(b));
+  }
+
+  /** Covers the kinds that were written since then. */
+  measureCoverage(fromNs: number): KillCoverage {
+    const kinds = this.seenSince(fromNs);
+    const unkilled = kinds.filter((kind) => !this.hasHadKill(kind));
+    return {
+      kindCount: kinds.length,
+      unkilledKeys: unkilled.map(({ lastKey }) => lastKey),
+      elusiveCount: unkilled.filter(({ missCount }) => missCount >= elusiveMissesMin).length,
+    };
   }
 
   /** The recent kind whose turn it is. One that did not come when it was due, such as a write at startup, loses a turn. */

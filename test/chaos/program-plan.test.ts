@@ -64,7 +64,9 @@ const thorough = (serviceCount: number, compacts = true) =>
 function warningAfter(count: number, planned: ChaosPlan, lengthMsMax = Infinity): string | undefined {
   const faults = planned.faults
     .slice(0, count)
-    .map(({ id, kind, durationMs }) => fault({ id, kind, fromNs: 0, toNs: Math.min(durationMs, lengthMsMax) * 1e6 }));
+    .map(({ id, kind, durationMs, appId = 'app1' }) =>
+      fault({ id, kind, programs: [appId], fromNs: 0, toNs: Math.min(durationMs, lengthMsMax) * 1e6 }),
+    );
   const programs = [{ role: 'app' } as ProgramRecord];
   return describeUnreachedFaults(evidence({ plan: planned, faults, programs }));
 }
@@ -76,6 +78,14 @@ test('a run warns of the kinds of fault that it did not reach', () => {
     'The run did not reach these faults: a kill of the leader, a restart of a service, a pause of a service, paused nodes or disturbed links. Use --thorough, or raise --seconds.',
   );
   expect(warningAfter(14, planned)).toBeUndefined();
+});
+
+test('a pause that outlasts a lease counts as a pause of its service', () => {
+  const faults = [fault({ id: 1_000, kind: 'app-pause', programs: ['app2'] })];
+  const warningOf = (planned: ChaosPlan) =>
+    describeUnreachedFaults(evidence({ plan: planned, faults, programs: [{ role: 'app' } as ProgramRecord] }));
+  expect(warningOf(plan(1, [...defaultFaults, ...appFaults]))).toMatch(/a restart of a service, paused nodes/);
+  expect(warningOf(thorough(2))?.match(/a pause of \w+/g)).toEqual(['a pause of app1']);
 });
 
 test('a thorough plan has every kind of fault for each service, and the warning names those that did not fit', () => {

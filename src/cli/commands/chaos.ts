@@ -13,6 +13,7 @@ import {
   faultSpecByName,
   faultNames,
   faultsByGroupName,
+  runMinutesMax,
   type FaultName,
 } from '../../chaos/plan.js';
 import { outlastedTtlMsMax } from '../../chaos/faults/lease-faults.js';
@@ -64,8 +65,6 @@ interface ChaosFlags extends CredentialFlags {
 const defaultSeconds = 60;
 const defaultClients = 12;
 const defaultPacedClients = 3;
-/** At about 400 operations per second, a longer run would exceed `historyOperationsMax`. */
-const minutesMax = 180;
 const durationLimitReason = 'all operations are kept in memory and checked at once';
 const appsMax = 32;
 
@@ -88,7 +87,7 @@ export function addChaosCommand(program: Command): void {
     .addOption(
       new Option(
         '--minutes <count>',
-        `duration of the load in minutes; at most ${minutesMax}, since ${durationLimitReason}`,
+        `duration of the load in minutes; at most ${runMinutesMax}, since ${durationLimitReason}`,
       ).argParser(parseMinutes),
     )
     .addOption(
@@ -96,7 +95,7 @@ export function addChaosCommand(program: Command): void {
         '--seconds <count>',
         `duration of the load in seconds, at least 5 (default: ${defaultSeconds})`,
         5,
-        minutesMax * 60,
+        runMinutesMax * 60,
       ),
     )
     .addOption(
@@ -212,9 +211,9 @@ function parseNodes(text: string): number {
 
 function parseMinutes(text: string): number {
   const minutes = /^\d+$/.test(text) ? Number(text) : Number.NaN;
-  if (minutes >= 1 && minutes <= minutesMax) return minutes;
-  const range = `It must be a whole number from 1 to ${minutesMax}`;
-  if (minutes > minutesMax) {
+  if (minutes >= 1 && minutes <= runMinutesMax) return minutes;
+  const range = `It must be a whole number from 1 to ${runMinutesMax}`;
+  if (minutes > runMinutesMax) {
     throw new InvalidArgumentError(`${range}: ${durationLimitReason}.`);
   }
   throw new InvalidArgumentError(`${range}; use --seconds for a shorter run.`);
