@@ -117,6 +117,17 @@ describe('kvorum/testing', () => {
     expect(fixed.code).toBe(0);
   });
 
+  test("its guide's fake partner shows a charge without an idempotency key", async () => {
+    const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
+    const example = blocksOf(page, 'js').find((block) => block.includes("world.partner('bank'")) ?? '';
+    const imports = "import assert from 'node:assert/strict';\nimport { explore } from 'kvorum/testing';\n";
+    const options =
+      "{ exclude: ['crashAfter', 'crashBefore', 'freeze', 'noResponse', 'cutOff', 'compaction'], runs: 8 }";
+    const narrowed = imports + example.replace(/^}\);$/m, `}, ${options});`);
+    expect((await run(narrowed)).stderr).toContain('LOSES THE RESPONSE to: call bank.charge');
+    expect((await run(narrowed.replace('crypto.randomUUID()', 'order'))).stderr).toContain('8 runs passed');
+  });
+
   test('exports what its documentation names', async () => {
     const { stdout, stderr } = await run(`
       import * as testing from 'kvorum/testing';

@@ -28,6 +28,7 @@ export interface ExploreSettings {
   /** The kinds that `exclude` names, and the optional ones that `include` does not. */
   readonly excludedKinds: readonly FaultKind[];
   readonly replay: RunPlan | undefined;
+  readonly hasFullStory: boolean;
   readonly signal: AbortSignal | undefined;
   readonly log: (text: string) => void;
 }
@@ -47,7 +48,16 @@ export function requireFunction(value: unknown, name: string): void {
 }
 
 export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
-  const given = copyOptions(options, 'explore', ['runs', 'seed', 'exclude', 'include', 'replay', 'signal', 'log']);
+  const given = copyOptions(options, 'explore', [
+    'runs',
+    'seed',
+    'exclude',
+    'include',
+    'replay',
+    'fullStory',
+    'signal',
+    'log',
+  ]);
   const { exclude = [], include = [], log = writeToStderr } = given;
   requireFunction(log, 'log');
   const includedKinds = checkKinds(include, 'include');
@@ -62,6 +72,7 @@ export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
     seed: checkInteger(given.seed, 'seed', 0, seedMax, 1),
     excludedKinds,
     replay: given.replay === undefined ? undefined : checkReplay(given.replay),
+    hasFullStory: checkBooleanOption(given.fullStory, 'fullStory'),
     signal: checkSignal(given.signal),
     log,
   };

@@ -73,6 +73,8 @@ export interface ExploreOptions {
   readonly include?: readonly FaultKind[] | undefined;
   /** Repeats one run instead of searching. `runs`, `seed`, `exclude` and `include` then have no effect. */
   readonly replay?: ExploreReplay | undefined;
+  /** Whether a failure tells its whole story, with whole values. By default, the story fits on one screen. */
+  readonly fullStory?: boolean | undefined;
   /** Ends the search, which then rejects with ABORTED. */
   readonly signal?: AbortSignal | undefined;
   /** Receives a line of progress every five seconds, and the summary of a pass. By default they go to stderr. */

@@ -15,6 +15,11 @@ interface OrderService {
   status(order: string): Promise<{ readonly state: string }>;
 }
 
+interface Running {
+  on(name: 'error', listener: () => void): Running;
+  close(options: { readonly graceMs: number }): Promise<void>;
+}
+
 const partners = vi.hoisted(() => new Map<string, Partner>());
 vi.mock('kvorum/kit', () => import('../../../src/kit/index.js'));
 vi.mock('../../../examples/shop/services/rpc.js', () => ({
@@ -41,14 +46,24 @@ function addParticipant(world: ExploreWorld, name: string): Map<string, string> 
   return stateByStep;
 }
 
+/** The full form of this test makes it a whole search. */
+const firstRuns = { runs: 10 };
+
 test.each([
-  ['a crash', { runs: 10 }, 'saga * begins step "address"'],
+  ['a crash', firstRuns, 'saga * begins step "address"'],
+  ['a deployment', { ...only('deploy'), runs: 10 }, 'register as a worker'],
   ['a lost response of a partner', { ...only('partnerNoResponse'), runs: 10 }, 'order: call inventory'],
 ])('after %s, the checkout either completes, or undoes all of its steps', async (_name, options, request) => {
   const modulePath = '../../../examples/shop/services/order.js';
   const { start } = (await import(modulePath)) as { start(kv: Kvorum, supervise: unknown): Promise<OrderService> };
-  const supervise = (running: { on(name: 'error', listener: () => void): unknown }) =>
-    running.on('error', () => undefined);
+  /** Shuts down in the order of the shop's main.js. */
+  const startWithShutdown = (kv: Kvorum) => {
+    const background: Running[] = [];
+    const shutDown = () =>
+      Promise.all(background.map((running) => running.close({ graceMs: 25_000 }))).then(() => kv.close());
+    process.once('SIGTERM', () => void shutDown());
+    return start(kv, (running: Running) => background.push(running.on('error', () => undefined)));
+  };
   const { tried } = await search(
     async (world) => {
       const participants = [addParticipant(world, 'inventory'), addParticipant(world, 'payment')];
@@ -57,7 +72,7 @@ test.each([
       const shipments = new Set<string>();
       const ship: Partner = async (_method, { id }) => void shipments.add(id);
       partners.set('carrier', world.partner('carrier', ship));
-      const call = world.service('order', (kv) => start(kv, supervise));
+      const call = world.service('order', startWithShutdown);
       const orders = ['ada', 'penguin'].map((user) => ({ order: `${Date.now()}-${user}`, user, sku: 'tea', count: 1 }));
       for (const order of orders) await call((service) => service.place(order));
       await world.settle();
@@ -66,7 +81,7 @@ test.each([
       for (const rows of participants) expect([...rows.values()].sort()).toEqual(['confirm', 'release']);
       expect(shipments.size).toBe(2);
     },
-    isFullRun ? { ...options, runs: undefined } : options,
+    isFullRun && options === firstRuns ? {} : options,
   );
 
   expect(tried.map((kind) => kind.request).join()).toContain(request);

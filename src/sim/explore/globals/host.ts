@@ -70,17 +70,23 @@ export class Host {
   exitCode: ExitCode;
   private keepAliveCount = 0;
   private readonly context: HostContext = { host: this };
+  private readonly startVirtualMs: number;
   private clockReadAtMs = 0;
   private clockReadCount = 0;
 
   constructor(process: VirtualProcess, events: HostEvents) {
     this.process = process;
     this.events = events;
+    this.startVirtualMs = process.clock.wallMs() - process.wallOffsetMs;
     this.random = new Prng(randomUint32(process.entropy));
   }
 
   get name(): string {
     return this.process.name;
+  }
+
+  get startWallMs(): number {
+    return this.startVirtualMs + this.process.wallOffsetMs;
   }
 
   get isDead(): boolean {
@@ -119,13 +125,15 @@ export class Host {
   /** Runs `callback` now, as this host's code. */
   run(callback: () => void): void {
     lendExitCode(this);
-    hostContext.run(this.context, () => {
-      try {
-        callback();
-      } catch (error) {
-        this.events.onUncaught(error, 'uncaughtException');
-      }
-    });
+    hostContext.run(this.context, () => this.catchErrors(callback));
+  }
+
+  catchErrors(callback: () => void): void {
+    try {
+      callback();
+    } catch (error) {
+      this.events.onUncaught(error, 'uncaughtException');
+    }
   }
 
   /** Runs `callback` in an event of this host, which waits while the host is frozen and is dropped once it is dead. */

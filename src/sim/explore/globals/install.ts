@@ -25,8 +25,12 @@ export async function withVirtualGlobals<T>(work: () => Promise<T>): Promise<T> 
 }
 
 function install(): void {
-  for (const replacement of listReplacements()) replaceFunction(replacement);
-  replaceProperty(globalThis, 'Date', virtualDate(Date));
+  for (const replacement of listReplacements())
+    (replacement.isGetter === true ? replaceGetter : replaceFunction)(replacement);
+  const date = virtualDate(Date);
+  // Libraries recognize a date by `value.constructor === Date`.
+  replaceProperty(Date.prototype, 'constructor', date);
+  replaceProperty(globalThis, 'Date', date);
   // Updates the bindings of modules that have imported these functions by name.
   syncBuiltinESMExports();
 }
@@ -49,11 +53,23 @@ function replaceFunction({ owner, name, call, promisified }: Replacement): void 
   replaceProperty(owner, name, replacement);
 }
 
+function replaceGetter({ owner, name, call }: Replacement): void {
+  const original = Object.getOwnPropertyDescriptor(owner, name);
+  const inherited = function (this: unknown): unknown {
+    return Reflect.get(Object.getPrototypeOf(owner) as object, name, this);
+  };
+  const real = (Reflect.get(original ?? {}, 'get') as AnyFunction | undefined) ?? inherited;
+  // A test's fake timers may have put a value there.
+  if (original !== undefined && real === inherited) return;
+  Object.defineProperty(owner, name, { get: dispatchByHost(real, call), configurable: true });
+  restorers.push(() => restoreProperty(owner, name, original));
+}
+
 function dispatchByHost(real: AnyFunction, virtual: VirtualFunction): AnyFunction {
   return function (this: unknown, ...parameters) {
     const host = currentHost();
     if (host === undefined) return real.apply(this, parameters);
-    return virtual(host, parameters as never, () => real.apply(this, parameters));
+    return virtual(host, parameters as never, (given = parameters) => Reflect.apply(real, this, given));
   };
 }
 
@@ -67,10 +83,13 @@ function replaceProperty(owner: object, name: string, value: unknown): void {
   });
   restorers.push(() => {
     // If other code has replaced it again, that code restores this function, which then only forwards its calls.
-    if (Reflect.get(owner, name) !== value) return;
-    if (original === undefined) Reflect.deleteProperty(owner, name);
-    else Object.defineProperty(owner, name, original);
+    if (Reflect.get(owner, name) === value) restoreProperty(owner, name, original);
   });
+}
+
+function restoreProperty(owner: object, name: string, original: PropertyDescriptor | undefined): void {
+  if (original === undefined) Reflect.deleteProperty(owner, name);
+  else Object.defineProperty(owner, name, original);
 }
 
 /** A proxy creates real dates, so `instanceof` holds for dates from before, during and after the search. */

@@ -1,11 +1,11 @@
 // Lists the global functions that a scenario gets in virtual form: clocks, timers and randomness. Node's modules are
 // not imported, because a namespace cannot be changed, and ts-jest has no default import without an option.
 
-import { toHex } from '../../../base/bytes.js';
 import type { Host } from './host.js';
 import { processReplacements } from './process.js';
+import { randomReplacements } from './random.js';
 import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
-import type { Replacement, VirtualFunction } from './types.js';
+import type { CallReal, Replacement, VirtualFunction } from './types.js';
 
 type Callback = (...parameters: unknown[]) => void;
 type PromiseParameters = [value?: unknown, options?: object];
@@ -82,41 +82,36 @@ function clockReplacements(): Replacement[] {
     { owner: performance, name: 'now', call: (host) => host.readClock().nowMs() },
     { owner: process.hrtime, name: 'bigint', call: (host) => BigInt(monotonicNs(host)) },
     { owner: process, name: 'hrtime', call: hrtime },
+    { owner: process, name: 'uptime', call: (host) => host.readClock().nowMs() / 1_000 },
+    { owner: performance, name: 'timeOrigin', isGetter: true, call: (host) => host.startWallMs },
+    {
+      owner: Intl.DateTimeFormat.prototype,
+      name: 'format',
+      isGetter: true,
+      call: (_host, _parameters, callReal) => {
+        const format = callReal() as (date: unknown) => string;
+        return (date: unknown = Date.now()) => format(date);
+      },
+    },
+    {
+      owner: Intl.DateTimeFormat.prototype,
+      name: 'formatToParts',
+      call: (_host, [date = Date.now()]: [unknown?], callReal) => callReal([date]),
+    },
   ];
 }
 
-function randomUuid({ random }: Host): string {
-  const digits = toHex(random.bytes(15));
-  const variant = '89ab'.charAt(random.integer(0, 3));
-  return digits.replace(/(.{8})(.{4})(.{3})(.{3})/, `$1-$2-4$3-${variant}$4-`);
-}
-
-/** The real function has checked the arguments and made the array. */
-function overwrite({ random }: Host, _parameters: unknown, callReal: () => unknown): unknown {
-  const view = callReal();
-  if (ArrayBuffer.isView(view)) new Uint8Array(view.buffer).set(random.bytes(view.byteLength), view.byteOffset);
-  return view;
-}
-
-function randomInt({ random }: Host, parameters: [number, number?], callReal: () => unknown): unknown {
-  if (callReal() === undefined) return undefined;
-  const [first, second] = parameters;
-  const [min, end] = second === undefined ? [0, first] : [first, second];
-  return min + Math.floor(random.fraction() * (end - min));
-}
-
-function randomReplacements(): Replacement[] {
-  const crypto = process.getBuiltinModule('node:crypto');
-  return [
-    { owner: Math, name: 'random', call: (host) => host.random.fraction() },
-    { owner: crypto, name: 'randomUUID', call: randomUuid },
-    { owner: crypto, name: 'randomBytes', call: overwrite },
-    { owner: crypto, name: 'randomInt', call: randomInt },
-    { owner: crypto.webcrypto, name: 'randomUUID', call: randomUuid },
-    { owner: crypto.webcrypto, name: 'getRandomValues', call: overwrite },
-  ];
+/** Node reports an error in a microtask without its context, so the host has to catch it. */
+function queueHostMicrotask(host: Host, [callback]: [Callback], callReal: CallReal): unknown {
+  return typeof callback === 'function' ? callReal([() => host.catchErrors(callback)]) : callReal();
 }
 
 export function listReplacements(): Replacement[] {
-  return [...timerReplacements(), ...clockReplacements(), ...randomReplacements(), ...processReplacements()];
+  return [
+    ...timerReplacements(),
+    ...clockReplacements(),
+    ...randomReplacements(),
+    ...processReplacements(),
+    { owner: globalThis, name: 'queueMicrotask', call: queueHostMicrotask },
+  ];
 }

@@ -2,13 +2,18 @@
 
 import type { Host } from './host.js';
 
-/** Takes the place of a function while a host's code calls it. `callReal` makes the original call. */
-export type VirtualFunction = (host: Host, parameters: never, callReal: () => unknown) => unknown;
+/** Makes the original call, or one with other arguments. */
+export type CallReal = (parameters?: readonly unknown[]) => unknown;
+
+/** Takes the place of a function while a host's code calls it. */
+export type VirtualFunction = (host: Host, parameters: never, callReal: CallReal) => unknown;
 
 export interface Replacement {
   readonly owner: object;
   readonly name: string;
   readonly call: VirtualFunction;
+  /** Whether `call` takes the place of the property's getter. */
+  readonly isGetter?: boolean;
   /** What `util.promisify` makes of it. */
   readonly promisified?: VirtualFunction;
 }

@@ -3,17 +3,20 @@
 import { inspect } from 'node:util';
 import { KvorumError } from '../../../base/errors.js';
 import type { RunPlan } from '../plan.js';
+import type { RealWork } from '../run/real-work.js';
 import type { RunOutcome } from '../run/run.js';
 import type { RunEnd } from '../run/stage.js';
 import type { ExploreFault } from '../types.js';
 import { errorSignature, fullMessage, isError, withMessage } from './errors.js';
 import { explainFaults } from './fault-words.js';
 import { tellStory } from './story.js';
+import { adviseOnRealWork, describeLikelyCauses, describeRealWork } from './surroundings.js';
 
-const likelyCauses =
-  'Likely causes are module state that one run leaves to the next, and real I/O, which virtual time does not wait for: ' +
-  'sockets, files, import(), or a timer function that was stored before the search began. ' +
-  'Create all state inside the scenario, and use fakes for partners.';
+export interface ReportOptions {
+  readonly isFull: boolean;
+  /** The real work that may have caused the failure. */
+  readonly suspects: readonly RealWork[];
+}
 
 /** A longer TTL or timer, such as that of a session, is hardly part of a recovery. */
 const recoveryMsMax = 3_600_000;
@@ -29,15 +32,17 @@ export function countOf(count: number, noun: string): string {
 }
 
 /** The error for a run that fails because of its faults. `runNumber` is absent for a replay. */
-export function bugError(outcome: RunOutcome, runNumber?: number): Error {
+export function bugError(outcome: RunOutcome, { isFull, suspects }: ReportOptions, runNumber?: number): Error {
   const { firedFaults, plan, end } = outcome;
   const subject = runNumber === undefined ? 'The replay' : `Run ${runNumber}`;
   return storyError(
     outcome,
+    isFull,
     `${subject} ${end.type === 'hung' ? 'hangs' : 'fails'} with ${countOf(firedFaults.length, 'fault')}`,
     [
       ...explainFaults(firedFaults, plan),
       ...warnOfSlowRecovery(outcome),
+      ...(suspects.length > 0 ? [`${describeRealWork(suspects)}, so that may be the cause.`] : []),
       `Repeat it with the option ${formatReplay(plan)}`,
     ],
   );
@@ -54,18 +59,42 @@ function warnOfSlowRecovery({ durations }: RunOutcome): string[] {
   ];
 }
 
-export function faultFreeError(outcome: RunOutcome): Error {
+export function faultFreeError(outcome: RunOutcome, { isFull, suspects }: ReportOptions): Error {
   const { end, plan } = outcome;
-  const cluster = plan.nodes === 1 ? '' : ` on ${plan.nodes} nodes`;
-  return storyError(outcome, `The scenario ${end.type === 'hung' ? 'hangs' : 'fails'} without any fault${cluster}`, [
-    `If the service and the assertion are right, look at what surrounds them. ${likelyCauses}`,
+  const failure = `${end.type === 'hung' ? 'hangs' : 'fails'} without any fault${plan.nodes === 1 ? '' : ` on ${plan.nodes} nodes`}`;
+  if (suspects.length > 0) {
+    const headline = `${describeRealWork(suspects)}. That may be why it ${failure}`;
+    return storyError(outcome, isFull, headline, adviseOnRealWork(suspects));
+  }
+  return storyError(outcome, isFull, `The scenario ${failure}`, [
+    `If the service and the assertion are right, look at what surrounds them. ${describeLikelyCauses()}`,
   ]);
 }
 
-/** `failed` is the one of the two runs that has failed, if any. */
-export function nondeterminismError(difference: string, failed?: RunOutcome): Error {
-  const message = `The scenario differs between two runs with the same seed and faults: ${difference}.\n${likelyCauses}`;
-  return failed?.end.type === 'failed' ? new Error(message, { cause: failed.end.error }) : new Error(message);
+/** The error for a run that passes if virtual time stands still during its real work. */
+export function realWorkError(realWork: readonly RealWork[], failed: RunOutcome): Error {
+  const result = `The service may be right: a run that waited for that work passed. Without waiting, it ended with: ${describeEnd(failed.end)}`;
+  return errorAfter(failed, [`${describeRealWork(realWork)}.`, ...adviseOnRealWork(realWork), result]);
+}
+
+export function nondeterminismError(difference: string, outcome: RunOutcome, realWork: readonly RealWork[]): Error {
+  const finding = `differs between two runs with the same seed and faults: ${difference}.`;
+  if (realWork.length === 0) return errorAfter(outcome, [`The scenario ${finding}`, describeLikelyCauses()]);
+  return errorAfter(outcome, [`${describeRealWork(realWork)}. It ${finding}`, ...adviseOnRealWork(realWork)]);
+}
+
+/** The error for a run without faults that fails now, although it has passed before. */
+export function leakError(failed: RunOutcome, runCount: number): Error {
+  return errorAfter(failed, [
+    'The scenario differs between two runs, because an earlier run has left state behind. ' +
+      `Without faults, it passed at first, but after ${countOf(runCount, 'run')} it ends with: ${describeEnd(failed.end)}`,
+    'Look for module state, such as a queue, a mutex or a cache, which an instance may have died in. ' +
+      'Create it in the start function, so that each instance has its own.',
+  ]);
+}
+
+function errorAfter({ end }: RunOutcome, lines: readonly string[]): Error {
+  return new Error(lines.join('\n'), end.type === 'failed' ? { cause: end.error } : {});
 }
 
 export function staleReplayError({ end }: RunOutcome, { kind, at, nth }: ExploreFault): KvorumError {
@@ -80,12 +109,12 @@ export function describeEnd(end: RunEnd): string {
   return end.type === 'hung' ? end.reason : fullMessage(end.error).trimEnd();
 }
 
-function storyError(outcome: RunOutcome, headline: string, closingLines: readonly string[]): Error {
+function storyError(outcome: RunOutcome, isFull: boolean, headline: string, closingLines: readonly string[]): Error {
   const { end } = outcome;
   const error = end.type === 'failed' ? end.error : undefined;
   const compared =
     isError(error) && 'actual' in error ? inspect([error.actual, Reflect.get(error, 'expected')], { depth: 4 }) : '';
-  const story = tellStory(outcome, `${describeEnd(end)} ${compared}`);
+  const story = tellStory(outcome, `${describeEnd(end)} ${compared}`, isFull);
   const paragraphs = [`${headline}: ${describeEnd(end)}`, story.join('\n'), closingLines.join('\n')];
   const message = paragraphs.filter((paragraph) => paragraph !== '').join('\n\n');
   return end.type === 'failed' ? withMessage(error, message) : new Error(message);

@@ -33,6 +33,11 @@ export function captureCallSite(isForStory: boolean): CallSite | undefined {
   return findUserLines(captureFrames(isForStory, captureCallSite));
 }
 
+/** The files of the current stack, including those of Node. */
+export function captureStack(): string {
+  return captureFrames(false, captureStack).map(fileOf).join('\n');
+}
+
 export function parseStack(stack: unknown): CallSite | undefined {
   return findUserLines(parseFrames(stack));
 }

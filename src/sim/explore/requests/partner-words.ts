@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util';
 import { describeError } from '../report/errors.js';
-import { shorten, shortenIds } from './words.js';
+import { shorten, shortenIds } from './shorten.js';
 
 const argumentsLengthMax = 90;
 const resultLengthMax = 48;

@@ -1,5 +1,6 @@
 // Runs a scenario once, on a new cluster, with the faults of one plan.
 
+import { AsyncResource } from 'node:async_hooks';
 import { KvorumError } from '../../../base/errors.js';
 import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
 import type { KvorumClient } from '../../../client/client.js';
@@ -25,6 +26,7 @@ import type { Instance } from './instance.js';
 import { Interceptor } from './interceptor.js';
 import { Partner } from './partner.js';
 import { wrapFake } from './partner-wrapper.js';
+import { RealWorkMonitor, type RealWork } from './real-work.js';
 import { Service } from './service.js';
 import { settle } from './settle.js';
 import { Stage, type RunEnd, type RunMode, type Suspicion } from './stage.js';
@@ -41,6 +43,8 @@ export interface RunOutcome {
   readonly uncaughtError: string | undefined;
   readonly suspicion: Suspicion | undefined;
   readonly refusal: string | undefined;
+  /** Empty unless the run has waited for it. */
+  readonly realWork: readonly RealWork[];
   readonly services: readonly ServiceSummary[];
 }
 
@@ -103,36 +107,33 @@ class Run {
       stage.end ??= { type: 'passed' };
     };
     this.director.setTimer(0, () => void play().catch((error: unknown) => stage.fail(error)));
+    const monitor = stage.mode.waitsForRealWork ? new RealWorkMonitor(stage.hosts) : undefined;
     try {
       await nextRealTick();
       while (stage.end === undefined) {
-        this.advance();
+        // An asynchronous context that the user's code enters must not stay on this loop, which all hosts share.
+        new AsyncResource('ExploreTick', { requireManualDestroy: true }).runInAsyncScope(() => this.advance());
         await nextRealTick();
+        if (monitor !== undefined) await monitor.waitUntilIdle().then(nextRealTick);
         onTick();
       }
+      return this.toOutcome(stage.end, monitor?.work ?? []);
     } finally {
       for (const host of stage.hosts) host.process.kill();
       reclaimExitCode();
+      monitor?.stop();
     }
-    const { plan, mode, end, log, durations, firedFaults, settledRequestCount, uncaughtError, suspicion, refusal } =
-      stage;
+  }
+
+  private toOutcome(end: RunEnd, realWork: readonly RealWork[]): RunOutcome {
+    const { plan, mode, log, durations, firedFaults, settledRequestCount, uncaughtError, suspicion, refusal } =
+      this.stage;
     const services = [...this.serviceByName].map(([name, { instances }]) => ({
       name,
       instanceCount: instances.length,
     }));
-    return {
-      plan,
-      mode,
-      end,
-      log,
-      durations,
-      firedFaults,
-      settledRequestCount,
-      uncaughtError,
-      suspicion,
-      refusal,
-      services,
-    };
+    const findings = { uncaughtError, suspicion, refusal, realWork };
+    return { plan, mode, end, log, durations, firedFaults, settledRequestCount, services, ...findings };
   }
 
   private advance(): void {

@@ -12,6 +12,8 @@ export interface RunMode {
   readonly isForStory: boolean;
   /** Whether `settle` waits two minutes longer. */
   readonly isPatient: boolean;
+  /** Whether virtual time stands still while the thread pool, a file or a real timer is at work. */
+  readonly waitsForRealWork: boolean;
 }
 
 export type RunEnd =

@@ -2,12 +2,14 @@
 
 import { asBuffer } from '../../../base/bytes.js';
 import type { RunPlan } from '../plan.js';
-import { describeEnd, faultFreeError, nondeterminismError } from '../report/failures.js';
+import { describeEnd } from '../report/failures.js';
 import { formatKey, maskRandomIds } from '../requests/steps.js';
-import { learnKeyNames, shorten } from '../requests/words.js';
+import { shorten } from '../requests/shorten.js';
+import { learnKeyNames } from '../requests/words.js';
 import { Durations } from '../run/durations.js';
 import { hasTakenEffect } from '../run/events.js';
 import type { RunOutcome } from '../run/run.js';
+import { diagnoseDifference, diagnoseFailure } from './diagnosis.js';
 import type { Runner } from './runner.js';
 
 const valueBytesMax = 200;
@@ -19,7 +21,8 @@ export async function runBaseline(runner: Runner, seed: number): Promise<RunOutc
   const second = await runner.runOnce(plan);
   if ((first.end.type === 'passed') !== (second.end.type === 'passed')) {
     const [failed, order] = first.end.type === 'passed' ? [second, 'second'] : [first, 'first'];
-    throw nondeterminismError(
+    throw await diagnoseDifference(
+      runner,
       `only the ${order} run without any fault failed, with: ${describeEnd(failed.end)}`,
       failed,
     );
@@ -27,11 +30,11 @@ export async function runBaseline(runner: Runner, seed: number): Promise<RunOutc
   if (first.end.type !== 'passed') {
     const mayNeedTime = first.end.type === 'failed' && first.settledRequestCount !== undefined;
     const patient = mayNeedTime ? await runner.runOnce(plan, { isPatient: true }) : first;
-    if (patient.end.type !== 'passed') throw faultFreeError(first);
+    if (patient.end.type !== 'passed') throw await diagnoseFailure(runner, first);
     return patient;
   }
   const difference = findDifference(listEffects(first), listEffects(second));
-  if (difference !== undefined) throw nondeterminismError(difference);
+  if (difference !== undefined) throw await diagnoseDifference(runner, difference, second);
   return second;
 }
 

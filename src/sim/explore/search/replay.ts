@@ -1,8 +1,9 @@
 // Repeats the one run that an earlier failure has printed.
 
 import type { RunPlan } from '../plan.js';
-import { bugError, countOf, faultFreeError, staleReplayError } from '../report/failures.js';
+import { countOf, staleReplayError } from '../report/failures.js';
 import type { ExploreResult } from '../types.js';
+import { diagnoseFailure } from './diagnosis.js';
 import type { Runner } from './runner.js';
 
 export async function replay(runner: Runner, plan: RunPlan): Promise<ExploreResult> {
@@ -11,7 +12,7 @@ export async function replay(runner: Runner, plan: RunPlan): Promise<ExploreResu
   const { firedFaults, end } = outcome;
   const unfired = plan.faults.find((fault) => !firedFaults.includes(fault));
   if (unfired !== undefined) throw staleReplayError(outcome, unfired);
-  if (end.type !== 'passed') throw firedFaults.length === 0 ? faultFreeError(outcome) : bugError(outcome);
+  if (end.type !== 'passed') throw await diagnoseFailure(runner, outcome);
   const untried = 'any other run. Remove the option replay to search again.';
   return {
     runs: 1,

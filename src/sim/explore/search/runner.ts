@@ -23,9 +23,18 @@ export class Runner {
     this.settings = settings;
   }
 
+  get hasFullStory(): boolean {
+    return this.settings.hasFullStory;
+  }
+
   runOnce(plan: RunPlan, mode: Partial<RunMode> = {}): Promise<RunOutcome> {
     this.onTick();
-    return runScenario(this.scenario, plan, { isForStory: false, isPatient: false, ...mode }, () => this.onTick());
+    return runScenario(
+      this.scenario,
+      plan,
+      { isForStory: false, isPatient: false, waitsForRealWork: false, ...mode },
+      () => this.onTick(),
+    );
   }
 
   /**

@@ -2,12 +2,13 @@
 
 import { invalidArgumentError } from '../../../client/arguments.js';
 import type { ExploreSettings } from '../options.js';
-import { bugError, describeEnd, failureSignature, faultFreeError, nondeterminismError } from '../report/failures.js';
+import { describeEnd, failureSignature } from '../report/failures.js';
 import type { RunOutcome } from '../run/run.js';
 import type { ExploreResult } from '../types.js';
 import { Agenda, type Trial } from './agenda.js';
 import { runBaseline } from './baseline.js';
 import { Coverage } from './coverage.js';
+import { diagnoseDifference, diagnoseFailure, diagnoseLeak } from './diagnosis.js';
 import type { Runner } from './runner.js';
 import { firedPlanOf, shrink, type ShrinkLimits } from './shrink.js';
 
@@ -38,7 +39,7 @@ export async function search(
     coverage.add(trial, outcome);
     if (outcome.end.type !== 'passed') {
       const limits = { usualOutageMs: baseline.durations.outageMs, excludedKinds };
-      throw await explainFailure(runner, outcome, coverage.runCount, limits);
+      throw await explainFailure(runner, baseline, outcome, coverage.runCount, limits);
     }
     agenda.learnFrom(trial, outcome);
   }
@@ -54,18 +55,22 @@ async function runTrial(runner: Runner, { plan }: Trial): Promise<RunOutcome> {
 
 async function explainFailure(
   runner: Runner,
+  baseline: RunOutcome,
   failed: RunOutcome,
   runNumber: number,
   limits: ShrinkLimits,
 ): Promise<Error> {
   runner.activity = `shrinking the failure of run ${runNumber}`;
+  const control = await runner.runOnce(baseline.plan, baseline.mode);
+  if (control.end.type !== 'passed') return diagnoseLeak(runner, control, runNumber);
   const smallest = await shrink(runner, failed, limits);
   const outcome = await runner.runOnce(firedPlanOf(smallest), { ...smallest.mode, isForStory: true });
   if (failureSignature(outcome) !== failureSignature(failed)) {
-    return nondeterminismError(
+    return diagnoseDifference(
+      runner,
       `run ${runNumber} failed with "${describeEnd(failed.end)}", but its repetition did not`,
       failed,
     );
   }
-  return outcome.firedFaults.length === 0 ? faultFreeError(outcome) : bugError(outcome, runNumber);
+  return diagnoseFailure(runner, outcome, runNumber);
 }
