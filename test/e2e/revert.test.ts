@@ -9,6 +9,7 @@ import { z } from 'zod';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { log } from '../../src/kit/index.js';
 import { cleanUpAll, runCommand, startSingleNode, type CommandResult, type TestCluster } from './processes.js';
+import { repeatIfSkipped } from './skipped-checks.js';
 
 let node: TestCluster;
 let kv: KvorumClient;
@@ -96,7 +97,8 @@ test('revert reports the keys that a mistaken TTL has removed, and restores them
 test('a plan shows the times of its bounds in the local zone', async () => {
   const { revision } = await kv.put('zone/1', 'v');
   const args = ['revert', '--prefix', 'zone/', '--from', String(revision), '--to', '2999-01-31T12:00:00Z'];
-  const { stdout } = await runCommand(args, { environment: { ...node.environment, TZ: 'Asia/Kolkata' } });
+  const environment = { ...node.environment, TZ: 'Asia/Kolkata' };
+  const { stdout } = await repeatIfSkipped(() => runCommand(args, { environment }));
   expect(stdout).toMatch(/from about 2\S+\+05:30 to 2999-01-31T17:30:00.000\+05:30\n/);
 });
 

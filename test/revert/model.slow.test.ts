@@ -12,7 +12,6 @@ import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js'
 import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { iterations } from '../iterations.js';
-import { compactAll } from '../kit/faults.js';
 import { setQuota } from '../server/set-quota.js';
 import { plan, revert, revisionOf, wallTimeOf } from './fixture.js';
 
@@ -175,7 +174,7 @@ test.for(seeds)('a revert under faults and concurrent writers matches its model 
     });
     if (prepared === undefined) continue;
     const isLast = runCount >= 2 && laterWrites.length > 20;
-    if (isLast && isCompacted) await compactAll(kv);
+    if (isLast && isCompacted) await kv.compact(await revisionOf(kv));
     const from = await revisionOf(kv);
     const faults = isLast ? undefined : runCount === 0 && isCutOff ? cutOff(world) : injectFault(world);
     const [result] = await Promise.allSettled([prepared.apply(), faults]);

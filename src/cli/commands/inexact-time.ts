@@ -13,19 +13,23 @@ export interface Bound {
   readonly moment: Moment | undefined;
   /** The revision that was found for `moment`. */
   readonly revision: number;
+  readonly timeoutMs: number;
+  /** Whether puts are of no interest. */
+  readonly deletesOnly?: boolean;
 }
 
 export async function warnOfInexactTime(
   client: KvorumClient,
   spans: PrepareOptions['spans'],
-  { option, moment, revision }: Bound,
-  counted: 'changes' | 'deletes' = 'changes',
+  { option, moment, revision, timeoutMs, deletesOnly = false }: Bound,
 ): Promise<void> {
   if (!(moment instanceof Date)) return;
-  const bound = { timeMs: moment.getTime(), revision, deletesOnly: counted === 'deletes' };
+  const bound = { timeMs: moment.getTime(), revision, deletesOnly };
   const earlier = await tryAdvisoryRead(client, {
     subject: `the check for changes around the time of ${option}`,
     advice: 'a time is exact only to about a second, and kvorum history shows exact revisions',
+    // Without this result, a repair can silently miss the start of the mistake.
+    timeoutMs,
     read: ({ signal }) => findRevisionBeforeDoubt(new RevertStore(client, signal), spans, bound, Date.now()),
   });
   if (earlier === undefined) return;

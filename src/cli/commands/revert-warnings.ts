@@ -14,13 +14,15 @@ interface GivenPeriod {
   readonly prefix: readonly ByteString[];
   readonly from: Moment;
   readonly to?: Moment;
+  readonly timeout: number;
 }
 
 export async function warnOfMistakes(store: RevertStore, given: GivenPeriod, { from, to }: Period): Promise<void> {
   const spans = spansOfPrefixes(given.prefix);
-  await warnOfInexactTime(store.client, spans, { option: '--from', moment: given.from, revision: from });
+  const timeoutMs = given.timeout;
+  await warnOfInexactTime(store.client, spans, { option: '--from', moment: given.from, revision: from, timeoutMs });
   if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
-  await warnOfInexactTime(store.client, spans, { option: '--to', moment: given.to, revision: to });
+  await warnOfInexactTime(store.client, spans, { option: '--to', moment: given.to, revision: to, timeoutMs });
   if (from === 0 && given.from instanceof Date)
     printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
   // Beside a correct prefix, a mistyped one would not show in the plan.

@@ -166,8 +166,10 @@ async function readTimes(
 }
 
 /** The command plans again, so it must carry what only this plan knows: which TTLs were still running. */
-function formatApplyCommand({ flags, formatCommand }: RevertRun, period: Period, { restoredLeases }: Tally): string {
-  const promised = flags.plannedTtls ?? (restoredLeases.size > 0 ? PromisedLeases.of(restoredLeases) : undefined);
+function formatApplyCommand({ flags, formatCommand }: RevertRun, period: Period, tally: Tally): string {
+  const { restoredLeases, counts } = tally;
+  const hasLeases = restoredLeases.size + counts.notRestored > 0;
+  const promised = flags.plannedTtls ?? (hasLeases ? PromisedLeases.of(restoredLeases) : undefined);
   return formatCommand(
     period,
     ...(flags.restoreExpired ? ['--restore-expired'] : []),

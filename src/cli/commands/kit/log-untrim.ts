@@ -75,7 +75,8 @@ async function restoreDeleted(
   try {
     const from = await findRevision(client, flags.from);
     const spans = spansOfPrefixes([keys.eventsPrefix, keys.streamsPrefix].map((one) => toByteString(Buffer.from(one))));
-    await warnOfInexactTime(client, spans, { option: '--from', moment: flags.from, revision: from }, 'deletes');
+    const bound = { option: '--from', moment: flags.from, revision: from, timeoutMs: flags.timeout } as const;
+    await warnOfInexactTime(client, spans, { ...bound, deletesOnly: true });
     const words = ['kvorum', 'log', 'untrim', ...connection, '--from', String(from)];
     const rerun = [...words, ...(prefix.startsWith('-') ? ['--'] : []), prefix].map(quoteForShell).join(' ');
     // A duration would mean a later revision in a rerun.
