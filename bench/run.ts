@@ -30,7 +30,7 @@ const benchmarks = new Map([
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],
   ['slow-disk', 'the latency of cached gets while other gets miss the page cache'],
   ['soak-store', 'soak test that looks for stale reads from LevelDB'],
-  ['sustained', 'the slowest put, memory and disk use over 30 minutes of writes'],
+  ['sustained', 'whether history, logs and the kit keep up with long runs of writes at full speed'],
   ['tls', 'the cost of TLS'],
   ['transfers', 'snapshots, backups, watch replays and mirrors over a long link, compared with a short one'],
 ]);

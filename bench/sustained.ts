@@ -1,124 +1,78 @@
-// npm run bench:run -- sustained: writes at full speed for a long time, and reports each interval.
+// npm run bench:run -- sustained: writes at full speed for a long time, and fails unless every backlog levels off.
 //
-//   npm run bench:run -- sustained [--minutes 30] [--interval-seconds 60] [--clients 256] [--keys 100000]
-//                                  [--value-bytes 256] [--distribution sequential] [--build DIRECTORY]
+//   npm run bench:run -- sustained [--workloads puts,batches,...] [--minutes N] [--interval-seconds 60]
+//                                  [--clients N] [--keys N] [--value-bytes N] [--build DIRECTORY] [--etcd]
 //
-// Automatic compaction starts after about a minute. From then on the slowest put should stay short, and the
-// memory and disk use should level off. Memory (anonymous RSS) and sizes are those of the largest node.
-// `sync ms` is the slowest of the benchmark's own small synced writes, ten a second, on the same file system.
-// No put can be faster than the disk is at that moment. --build measures another built tree.
+// Each workload keeps its live data constant, and gets three new nodes. `puts` runs for 30 minutes, and the others for 10.
+//
+//   puts      256 writers overwrite 100,000 keys of 256 bytes
+//   batches   8 writers overwrite 20,000 keys of 32 bytes, in batches of 100
+//   large     8 writers overwrite 100 keys of 256 KiB
+//   queue     8 writers each add 50 keys and delete the 50 oldest
+//   events    512 callers publish events to one log
+//   streams   64 callers each append three events to a new stream, and finish it
+//   tasks     512 callers start tasks, and one worker runs them
+//
+// `puts` and `batches` use the default settings. The others keep their history and the kit's records for five seconds, so
+// that minutes stand for hours. --clients, --keys and --value-bytes change the first three workloads.
+//
+// The sizes are in MiB, and those of the largest node. `debt` is compacted history that is not deleted yet, `held` the share
+// of the time for which the leader held back writes, and `overdue` the age of the kit's oldest record beyond its retention.
+// The exit code is 1 if one of these keeps growing (bench/sustained/levelling.ts), the store and the log exceed the
+// sizing rule, a write fails, or there is an election. The rate of a workload is that after the first third of its run.
+//
+// --build measures another built tree. --etcd runs `puts` and `batches` on etcd instead, with its Go client and an automatic
+// compaction that keeps one minute; run `bench/etcd/etcd.sh install` first.
 
-import { open } from 'node:fs/promises';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { keyDistributions } from '../src/cli/bench/keys.js';
-import { measureMemory } from '../src/cli/bench/processes.js';
 import { integerParser } from '../src/cli/terminal/options.js';
-import { runLoad } from '../src/cli/bench/load.js';
-import { cleanUpAll, connectTo, temporaryDirectory } from '../test/e2e/processes.js';
-import { aWhile } from '../test/waiting.js';
-import { startBuild } from './builds.js';
-import { cpuSteal, machineName } from './machine.js';
-import { connectionCount } from './systems.js';
+import { cleanUpAll } from '../test/e2e/processes.js';
+import { machineName } from './machine.js';
+import { parseChoices } from './options.js';
+import { runOnEtcd } from './sustained/etcd-run.js';
+import { runOnKvorum, type RunOptions, type RunResult } from './sustained/kvorum-run.js';
+import { workloads, type Workload } from './sustained/workloads.js';
 
 const { values } = parseArgs({
   options: {
-    minutes: { type: 'string', default: '30' },
+    workloads: { type: 'string' },
+    minutes: { type: 'string' },
     'interval-seconds': { type: 'string', default: '60' },
-    clients: { type: 'string', default: '256' },
-    keys: { type: 'string', default: '100000' },
-    'value-bytes': { type: 'string', default: '256' },
-    distribution: { type: 'string', default: 'sequential' },
+    clients: { type: 'string' },
+    keys: { type: 'string' },
+    'value-bytes': { type: 'string' },
     build: { type: 'string', default: '.' },
+    etcd: { type: 'boolean', default: false },
   },
 });
-const intervalSeconds = integerParser(1, 3_600)(values['interval-seconds']);
-const intervals = Math.ceil((integerParser(1, 1_440)(values.minutes) * 60) / intervalSeconds);
-const clients = integerParser(1, 10_000)(values.clients);
-const keys = integerParser(1)(values.keys);
-const mebibyte = 1_048_576;
-const valueBytes = integerParser(1, mebibyte)(values['value-bytes']);
-const distribution = keyDistributions.find((name) => name === values.distribution);
-if (distribution === undefined) throw new Error(`--distribution must be one of ${keyDistributions.join(', ')}`);
-const head = [
-  'second',
-  'puts/s',
-  'p99 ms',
-  'max ms',
-  'sync ms',
-  'failed',
-  'term',
-  'RSS MiB',
-  'db MiB',
-  'WAL MiB',
-  'steal %',
-];
+const offered = Object.keys(workloads).filter((name) => !values.etcd || workloads[name]?.overwrites !== undefined);
+const names = parseChoices('--workloads', values.workloads, offered);
+const minutes = values.minutes === undefined ? undefined : integerParser(1, 1_440)(values.minutes);
+const rowSeconds = integerParser(5, 3_600)(values['interval-seconds']);
+const shape: RunOptions['shape'] = {
+  ...(values.clients !== undefined && { writers: integerParser(1, 10_000)(values.clients) }),
+  ...(values.keys !== undefined && { keys: integerParser(100)(values.keys) }),
+  ...(values['value-bytes'] !== undefined && { valueBytes: integerParser(1, 1_048_576)(values['value-bytes']) }),
+};
 
-function printRow(cells: readonly (string | number)[]): void {
-  const texts = cells.map((cell) => (typeof cell === 'number' ? cell.toFixed(0) : cell));
-  console.log(texts.map((text) => text.padStart(8)).join(' '));
-}
-
-/** Scrapes every node, and returns a function that gives a metric's largest value. */
-async function scrape(endpoints: readonly string[]): Promise<(name: string) => number> {
-  const pages = await Promise.all(
-    endpoints.map(async (endpoint) => await (await fetch(`http://${endpoint}/metrics`)).text()),
-  );
-  return (name) => Math.max(...pages.map((page) => Number(new RegExp(`^${name} (.+)$`, 'm').exec(page)?.[1])));
-}
-
-/** The slowest synced write of one byte until `end` settles. */
-async function slowestSyncMs(path: string, end: Promise<unknown>): Promise<number> {
-  const over = new AbortController();
-  const stop = (): void => over.abort();
-  end.then(stop, stop);
-  const file = await open(path, 'w');
-  let slowestMs = 0;
-  while (!over.signal.aborted) {
-    const startedMs = performance.now();
-    await file.write('x', 0);
-    await file.datasync();
-    slowestMs = Math.max(slowestMs, performance.now() - startedMs);
-    await aWhile(100);
+async function run(workload: Workload): Promise<RunResult> {
+  const options = { build: values.build, seconds: 60 * (minutes ?? workload.minutes), rowSeconds, shape };
+  try {
+    if (!values.etcd || workload.overwrites === undefined) return await runOnKvorum(workload, options);
+    return { operationsPerSecond: await runOnEtcd(workload.overwrites, options), faults: [] };
+  } finally {
+    await cleanUpAll();
   }
-  await file.close();
-  return slowestMs;
 }
 
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void cleanUpAll().finally(() => process.exit(130)));
 }
 
-try {
-  const probePath = join(temporaryDirectory(), 'probe');
-  const { processes, endpoints } = await startBuild(values.build);
-  const connections = await Promise.all(Array.from({ length: connectionCount }, () => connectTo(endpoints)));
-  const workload = { operation: 'put', clients, valueBytes, distribution } as const;
-  const limits = { keys, operationsMax: Infinity, durationMs: intervalSeconds * 1_000, timeoutMs: 30_000 };
-  console.log(`${clients} writers over ${keys} keys of ${valueBytes} bytes, ${machineName()}`);
-  printRow(head);
-  for (let interval = 1; interval <= intervals; interval++) {
-    const stolenShare = cpuSteal();
-    const load = runLoad(connections, workload, limits);
-    const [{ operationsPerSecond, p99Ms, maxMs, failed }, syncMs] = await Promise.all([
-      load,
-      slowestSyncMs(probePath, load),
-    ]);
-    const largest = await scrape(endpoints);
-    const rssBytes = Math.max(...measureMemory(processes).map(({ rssAnonBytes }) => rssAnonBytes));
-    const sizes = [rssBytes, largest('kvorum_db_bytes'), largest('kvorum_log_bytes')];
-    printRow([
-      interval * intervalSeconds,
-      operationsPerSecond,
-      p99Ms,
-      maxMs,
-      syncMs,
-      failed,
-      largest('kvorum_raft_term'),
-      ...sizes.map((bytes) => bytes / mebibyte),
-      100 * stolenShare(),
-    ]);
-  }
-} finally {
-  await cleanUpAll();
+for (const name of names) {
+  console.log(`\n${name} on ${values.etcd ? 'etcd' : 'kvorum'}, ${machineName()}`);
+  const { operationsPerSecond, faults } = await run(workloads[name] as Workload);
+  const verdict = faults.length > 0 ? `FAILED: ${faults.join('; ')}` : 'levels off';
+  console.log(`${name}: ${Math.round(operationsPerSecond)} operations/s${values.etcd ? '' : `, ${verdict}`}`);
+  if (faults.length > 0) process.exitCode = 1;
 }
