@@ -36,10 +36,6 @@ import { decodeSuperseded, supersededKey, type PredecessorLink } from './records
 import { decodeVersion, readVersionKey } from './records/version-record.js';
 import type { OrderedStore, StoreOperation, StoreRecord } from './store.js';
 
-/** Records deleted per slice. A slice ends only between revisions, so it may hold more. */
-const sliceRecordsMax = 8_192;
-/** A larger slice is divided into equal batches, because flushes wait for the batch in progress. */
-const batchRecordsMax = 2 * sliceRecordsMax;
 /** Records per fetch of `warmPageCache`. A flush waits for the fetch in progress. */
 const cacheWarmupRecordsMax = 256;
 
@@ -54,6 +50,8 @@ interface Slice {
   readonly supersededKeys: ByteString[];
   /** How many of `versions` have been put into batches. */
   batchedCount: number;
+  /** The share of `versions` whose batches are written. */
+  deletedShare?: number;
 }
 
 /** The deletions of one write to the store. */
@@ -81,6 +79,11 @@ export class GarbageCollector {
   isMidSlice = false;
   /** The number of history records that this process has deleted. */
   deletedRecordCount = 0;
+  /**
+   * Records deleted per slice. A slice ends only between revisions, so it may hold more. One of more than twice this
+   * size is divided into equal batches, because flushes wait for the batch in progress.
+   */
+  sliceRecordsMax = 8_192;
 
   /** `compactedRevision` returns the compacted revision of the durable state. */
   constructor(store: OrderedStore, compactedRevision: () => Revision) {
@@ -102,6 +105,12 @@ export class GarbageCollector {
   /** The garbage through this revision is deleted. */
   get collectedRevision(): Revision {
     return this.collectedThroughRevision;
+  }
+
+  /** The end of the slice that is being deleted, and the share of it that is gone. */
+  get sliceProgress(): { readonly throughRevision: Revision; readonly share: number } {
+    const { throughRevision = this.collectedThroughRevision, deletedShare = 0 } = this.slice ?? {};
+    return { throughRevision, share: deletedShare };
   }
 
   /** Whether there is work to do and no batch is in progress. */
@@ -166,6 +175,7 @@ export class GarbageCollector {
     this.deletedRecordCount += pendingDeletions.supersededPositions.length + pendingDeletions.tombstonePositions.length;
     this.pendingDeletions = undefined;
     this.isMidSlice = slice.batchedCount < slice.versions.length;
+    slice.deletedShare = slice.batchedCount / slice.versions.length;
     if (this.isMidSlice) return;
     this.slice = undefined;
     this.collectedThroughRevision = slice.throughRevision;
@@ -173,7 +183,7 @@ export class GarbageCollector {
   }
 
   private prepareBatch(slice: Slice, done: DoneCallback): void {
-    const batch = takeNextBatch(slice);
+    const batch = takeNextBatch(slice, 2 * this.sliceRecordsMax);
     this.warmPageCache(batch.tombstonePositions, 0, (error) => {
       if (error === undefined) [this.slice, this.pendingDeletions] = [slice, batch];
       done(error);
@@ -205,7 +215,7 @@ export class GarbageCollector {
 
   /** Reads `G/` records until the slice is full. */
   private readSuperseded(slice: Slice, compacted: Revision, done: DoneCallback): void {
-    if (slice.throughRevision >= compacted || slice.recordCount >= sliceRecordsMax) return done(undefined);
+    if (slice.throughRevision >= compacted || slice.recordCount >= this.sliceRecordsMax) return done(undefined);
     const start = supersededKey(slice.throughRevision + 1);
     this.store.fetchRange({ start, end: supersededPrefixEnd, limit: 1, reverse: false }, (error, [record]) => {
       if (error !== undefined) return done(error);
@@ -230,7 +240,7 @@ export class GarbageCollector {
       const corruption = catchKvorumError(() => {
         for (const { key: storeKey, value } of records) {
           const here = parseHistoryKey(storeKey) ?? position;
-          isFull = here.revision > next.revision && slice.recordCount >= sliceRecordsMax;
+          isFull = here.revision > next.revision && slice.recordCount >= this.sliceRecordsMax;
           if (isFull) return;
           next = here;
           const { revision, sub } = here;
@@ -253,7 +263,7 @@ function addVersionToSlice(slice: Slice, version: PredecessorLink): void {
 }
 
 /** A tombstone goes together with the version before it, because a snapshot or backup rejects one without the other. */
-function takeNextBatch(slice: Slice): DeletionBatch {
+function takeNextBatch(slice: Slice, batchRecordsMax: number): DeletionBatch {
   const { versions, recordCount, batchedCount } = slice;
   const versionsPerBatch = Math.ceil(versions.length / Math.max(1, Math.ceil(recordCount / batchRecordsMax)));
   slice.batchedCount = Math.min(versions.length, batchedCount + versionsPerBatch);

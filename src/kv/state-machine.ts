@@ -231,7 +231,10 @@ export class StateMachine {
 
   /** The part of `compactedBytes` that is deleted from the store. */
   get collectedBytes(): number {
-    return this.txn.compactedSizes.bytesThrough(this.gc.collectedRevision);
+    const { compactedSizes } = this.txn;
+    const { throughRevision, share } = this.gc.sliceProgress;
+    const bytes = compactedSizes.bytesThrough(this.gc.collectedRevision);
+    return bytes + Math.round(share * (compactedSizes.bytesThrough(throughRevision) - bytes));
   }
 
   /** The size of the live keys and values; `undefined` if it was not saved, until `measureDataSize` succeeds. */

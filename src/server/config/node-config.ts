@@ -266,6 +266,8 @@ export type NodeConfig = {
    * file.
    */
   readonly sliceMs: Millis;
+  /** @internal The simulator makes the garbage collector's slices and the writers' allowance small. */
+  readonly gcScale?: { readonly sliceRecords: number | undefined; readonly allowanceBytes: number | undefined };
 };
 
 /** The default value of every node setting. A few that you leave out are adjusted to other settings or to the machine. */

@@ -193,6 +193,11 @@ export const faultRules = {
     fields: { ...nodeIntervalFields, factor: validatePositive },
     ...intervalRule,
   },
+  slowStore: {
+    description: 'a store writes or deletes history slowly',
+    fields: { ...nodeIntervalFields, writeMsPerKiB: validateNonNegative, deleteMsPerKiB: validateNonNegative },
+    ...intervalRule,
+  },
   diskSpikes: {
     description: 'a disk has latency spikes',
     fields: { ...nodeIntervalFields, chance: validateFraction, spikeMs: validateNonNegative },

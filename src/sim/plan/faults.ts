@@ -144,6 +144,13 @@ export type MachineFault =
   | (NodeFault & { readonly kind: 'slowProcessor'; readonly untilMs: number; readonly eventCostUs: number })
   /** `factor` multiplies disk latency. */
   | (NodeFault & { readonly kind: 'slowDisk'; readonly untilMs: number; readonly factor: number })
+  /** A batch of the store takes this much longer for each KiB of history that it writes or deletes. */
+  | (NodeFault & {
+      readonly kind: 'slowStore';
+      readonly untilMs: number;
+      readonly writeMsPerKiB: number;
+      readonly deleteMsPerKiB: number;
+    })
   /** With probability `chance`, an operation takes `spikeMs` longer. */
   | (NodeFault & {
       readonly kind: 'diskSpikes';

@@ -161,6 +161,8 @@ const knobsFields: FieldValidators<Knobs> = {
   snapshotLogEntriesMax: optionalValidator(validatePositive),
   snapshotLogBytesMax: optionalValidator(validatePositive),
   snapshotChunkBytes: optionalValidator(validatePositive),
+  gcSliceRecords: optionalValidator(validatePositive),
+  gcAllowanceBytes: optionalValidator(validatePositive),
   leaderLease: optionalValidator(validateBoolean),
   saturatedUntilMs: optionalValidator(validatePositive),
   productionHistory: optionalValidator(validateBoolean),
@@ -219,6 +221,9 @@ const planFields: FieldValidators<Plan> = {
     objectValidator<AvailabilityGoal>({
       completesBurst: optionalValidator(validateBoolean),
       quietWaitMsMax: optionalValidator(validatePositive),
+      bulkWritesMin: optionalValidator(validatePositive),
+      historyBytesMax: optionalValidator(validatePositive),
+      logBytesMax: optionalValidator(validatePositive),
       fromMs: validateNonNegative,
       electionsMax: integerRangeValidator(0, planSizeLimits.faults),
       silenceMsMax: validateNonNegative,

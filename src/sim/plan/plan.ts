@@ -33,6 +33,9 @@ export interface Knobs {
   readonly snapshotLogEntriesMax?: number;
   readonly snapshotLogBytesMax?: number;
   readonly snapshotChunkBytes?: number;
+  /** Scale the garbage collector down, so that a few thousand writes outrun it. Production sizes when absent. */
+  readonly gcSliceRecords?: number;
+  readonly gcAllowanceBytes?: number;
   /** Enables leader lease reads. Default false. */
   readonly leaderLease?: boolean;
   /** Until this time, every node considers its CPU saturated, so a leader spreads its reads. Default 0. */
@@ -207,4 +210,10 @@ export interface AvailabilityGoal {
   readonly quietWaitMsMax?: number;
   /** If true, every put of a key under `bulk/` must succeed within the safety phase. */
   readonly completesBurst?: boolean;
+  /** If set, at least this many writes of keys under `bulk/` must succeed within the safety phase. */
+  readonly bulkWritesMin?: number;
+  /** If set, no node's store may hold more history than this. */
+  readonly historyBytesMax?: number;
+  /** If set, no node's log may exceed this size. */
+  readonly logBytesMax?: number;
 }

@@ -6,6 +6,7 @@
 import type { Prng } from '../../base/prng.js';
 import { leaderPlaceholder, type Fault, type Route } from './faults.js';
 import { forceLeaderFaults } from './compound-faults.js';
+import { writersBesideSlowStores } from './scenarios/backlogs.js';
 import { membershipChurn } from './scenarios/churn.js';
 import { lostCommittedEntries, divergedStateMachines } from './scenarios/divergence.js';
 import type { Knobs, Plan, PlannedOperation } from './plan.js';
@@ -50,6 +51,7 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   otherStates: [1, divergedStateMachines],
   churn: [8, membershipChurn],
   verdicts: [2, faultsUnderVerdicts],
+  backlogs: [2, writersBesideSlowStores],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);

@@ -131,7 +131,8 @@ const keyGroups = {
  */
 export function withTransactions(random: Prng, plan: Plan): Plan {
   const { operations, clients } = plan;
-  if (!random.chance(transactionsProbability)) return plan;
+  // A required number of bulk writes assumes that they get most of the stores' time.
+  if (!random.chance(transactionsProbability) || plan.steady?.bulkWritesMin !== undefined) return plan;
   const readsFirstShare = random.pick([0, 0.5, 1]);
   const every = Math.max(2 * clients.length, Math.ceil((operations.length * clients.length) / transactionsMax));
   const more = operations.flatMap((operation, i) => {

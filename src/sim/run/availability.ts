@@ -1,11 +1,14 @@
 // Checks availability in a simulated environment that is slow but working: the leader stays and writes
-// continue. It applies only to runs that set `Plan.steady`; other runs require no availability until their
+// continue, and backlogs stay bounded. It applies only to runs that set `Plan.steady`; other runs require no availability until their
 // faults are healed.
 
+import { versionPrefix } from '../../kv/records/schema.js';
+import { totalRecordBytes } from '../../kv/store.js';
 import type { Violations } from '../checkers/violations.js';
 import type { History } from '../history/history.js';
 import type { AvailabilityGoal } from '../plan/plan.js';
 import { bulkKeyPrefix } from '../plan/scenarios/sharing.js';
+import type { Machine } from '../world/machine/machine.js';
 import type { Scheduler } from '../world/scheduler.js';
 
 export interface AvailabilityOptions {
@@ -13,6 +16,7 @@ export interface AvailabilityOptions {
   readonly violations: Violations;
   readonly history: History;
   readonly goal: AvailabilityGoal;
+  readonly machines: readonly Machine[];
   readonly untilMs: number;
   /** The client to which `quietWaitMsMax` applies. */
   readonly quietClient: string | undefined;
@@ -20,6 +24,8 @@ export interface AvailabilityOptions {
   /** The number of terms that have had a leader. */
   electionCount(): number;
 }
+
+const sizeCheckIntervalMs = 500;
 
 export class AvailabilityChecker {
   private readonly options: AvailabilityOptions;
@@ -34,6 +40,34 @@ export class AvailabilityChecker {
       this.initialElectionCount = options.electionCount();
     });
     scheduler.schedule(untilMs * 1_000, 'workload', undefined, () => this.verify());
+    if (goal.historyBytesMax === undefined && goal.logBytesMax === undefined) return;
+    for (let atMs = goal.fromMs; atMs < untilMs; atMs += sizeCheckIntervalMs)
+      scheduler.schedule(atMs * 1_000, 'workload', undefined, () => this.verifySizes());
+  }
+
+  /** History is measured in the store, because the node's own estimate could be what is wrong. */
+  private verifySizes(): void {
+    const { violations, goal, machines } = this.options;
+    const { historyBytesMax = Infinity, logBytesMax = Infinity } = goal;
+    for (const { name, node, stores } of machines) {
+      if (node === undefined) continue;
+      const history = stores.records(node.storeName).filter(({ key }) => key.startsWith(versionPrefix));
+      const [historyBytes, { logBytes }] = [totalRecordBytes(history), node.status()];
+      if (historyBytes > historyBytesMax)
+        violations.add('steadiness', name, `its history has ${historyBytes} bytes, more than ${historyBytesMax}`);
+      if (logBytes > logBytesMax)
+        violations.add('steadiness', name, `its log has ${logBytes} bytes, more than ${logBytesMax}`);
+    }
+  }
+
+  private verifyBulkProgress(writesMin: number): void {
+    const { violations, history } = this.options;
+    const writes = history.operations.filter(({ call }) => 'key' in call && call.key.startsWith(bulkKeyPrefix));
+    const writtenCount = writes.filter(({ result }) => result?.kind === 'written').length;
+    const fullCount = writes.filter(({ result }) => result?.kind === 'failed' && result.code === 'NO_SPACE').length;
+    if (fullCount > 0) violations.add('steadiness', 'cluster', `${fullCount} writes failed with NO_SPACE`);
+    if (writtenCount < writesMin)
+      violations.add('steadiness', 'cluster', `${writtenCount} bulk writes succeeded, fewer than ${writesMin}`);
   }
 
   private verify(): void {
@@ -46,6 +80,7 @@ export class AvailabilityChecker {
     }
     if (goal.quietWaitMsMax !== undefined) this.verifySharing(goal.quietWaitMsMax);
     if (goal.completesBurst === true) this.verifyBurst();
+    if (goal.bulkWritesMin !== undefined) this.verifyBulkProgress(goal.bulkWritesMin);
     const { fromUs, lengthMs } = this.findLongestWriteGap();
     if (lengthMs <= goal.silenceMsMax) return;
     const message = `no write was acknowledged for ${Math.floor(lengthMs)} ms from ${fromUs / 1_000} ms on`;

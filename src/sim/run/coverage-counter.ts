@@ -29,6 +29,8 @@ const coveragePointByEvent: {
   readsSpread: 'reads routed to a follower',
   readsReturned: ({ isLeaderBusy }) =>
     isLeaderBusy ? 'reads taken from a faulty follower' : 'reads returned to the leader',
+  writesHeldBack: ({ cause }) => (cause === 'gc' ? 'writes held for deletions' : 'writes held for followers'),
+  applyBacklogFull: 'follower refused entries',
   watchFellBehind: 'watch fell behind',
   historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
 };

@@ -52,6 +52,15 @@ const coverageGroups = {
       description: 'a leader transferred leadership because it was stopping or its disk was full',
     },
     'transfer for a priority': { description: 'a leader began a transfer to a voter of higher priority' },
+    'writes held for deletions': {
+      description: 'a leader slowed down writers, because compacted history was deleted more slowly than it arose',
+    },
+    'writes held for followers': {
+      description: 'a leader slowed down writers, because a majority applied entries more slowly than they arrived',
+    },
+    'follower refused entries': {
+      description: 'a follower accepted no more entries, because its log was full of unapplied ones',
+    },
     'tolerated failure tested': {
       description: 'a voter was killed because the leader claimed to tolerate a failure, and writes resumed',
     },

@@ -69,7 +69,8 @@ export interface FaultDriverWorld extends OperatorWorld {
 
 type HandlersByFaultKind = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
 
-type DiskFaultKind = 'slowDisk' | 'diskSpikes' | 'stuckDisk' | 'hungLog' | 'hungStore' | 'failDisk' | 'fullDisk';
+type DiskFaultKind =
+  'slowDisk' | 'slowStore' | 'diskSpikes' | 'stuckDisk' | 'hungLog' | 'hungStore' | 'failDisk' | 'fullDisk';
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
 
 export class FaultDriver {
@@ -237,6 +238,10 @@ export class FaultDriver {
           machine.disk.slowdownFactor = 1;
           machine.stores.slowdownFactor = 1;
         });
+      }),
+      slowStore: this.withTargetMachine(({ stores }, { untilMs, writeMsPerKiB, deleteMsPerKiB }) => {
+        stores.historyCosts = { writeMsPerKiB, deleteMsPerKiB };
+        this.scheduleUnlessHealed(untilMs, () => (stores.historyCosts = undefined));
       }),
       diskSpikes: this.withTargetMachine((machine, { untilMs, chance, spikeMs }) => {
         machine.disk.latencySpikes = { chance, spikeUs: spikeMs * 1000 };

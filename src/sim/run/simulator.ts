@@ -113,6 +113,7 @@ class Simulation {
         violations,
         history: this.history,
         goal: plan.steady,
+        machines,
         quietClient: plan.clients[0]?.name,
         lostLeaseCount: () => world.coverageCounts.get('lease lost') ?? 0,
         untilMs: plan.safetyMs,

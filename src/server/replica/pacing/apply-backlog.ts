@@ -2,7 +2,6 @@
 // write, and when the follower accepts no more entries, which bounds its log under any leader.
 
 import type { Millis } from '../../../base/env.js';
-import { mebibyte } from '../../../base/settings.js';
 import type { Raft } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
 import type { Wal } from '../../../storage/wal/wal.js';
@@ -28,8 +27,8 @@ const targetLagMs: Millis = 1_000;
 /** The bounds of the limit, as multiples of the rate at which the follower has lately applied entries. */
 const rateFactorMin = 0.25;
 const rateFactorMax = 2;
-/** Ordinary load continues beside a hung store, until the log is full. */
-const bytesPerSecondMin = mebibyte / 4;
+/** The lowest limit fills the log in this many seconds, so ordinary load continues beside a hung store. */
+const fillSecondsMax = 1_024;
 const rateMemoryMs: Millis = 2_000;
 
 /** The unapplied entries at which a follower accepts no more. The rest of the quota is for entries in transit. */
@@ -74,6 +73,7 @@ export class ApplyBacklog {
   limitBytesPerSecond(nowMs: Millis): number {
     if (nowMs >= this.limitUntilMs) return Infinity;
     const { bytesPerSecond } = this.rate;
+    const bytesPerSecondMin = unappliedBytesMax(this.context.config) / fillSecondsMax;
     const factor = (bytesPerSecond * targetLagMs) / (1_000 * Math.max(1, this.bytes));
     return Math.max(bytesPerSecondMin, bytesPerSecond * Math.min(rateFactorMax, Math.max(rateFactorMin, factor)));
   }
@@ -82,7 +82,9 @@ export class ApplyBacklog {
   sample(nowMs: Millis): void {
     const { raft, wal } = this.context;
     const { appliedIndex, commitIndex } = raft;
-    this.rate.record(wal.entryBytesBetween(this.lastSample.appliedIndex, appliedIndex), nowMs - this.lastSample.atMs);
+    const { appliedIndex: earlierIndex, atMs } = this.lastSample;
+    if (appliedIndex === earlierIndex && commitIndex > appliedIndex) this.rate.recordWait(nowMs - atMs);
+    else this.rate.record(wal.entryBytesBetween(earlierIndex, appliedIndex), nowMs - atMs);
     this.lastSample = { appliedIndex, atMs: nowMs };
     if (appliedIndex >= this.awaited.index) this.awaited = { index: commitIndex, sinceMs: nowMs };
     else if (nowMs - this.awaited.sinceMs >= lagMsMin) this.limitUntilMs = nowMs + limitMemoryMs;

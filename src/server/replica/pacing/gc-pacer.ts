@@ -13,29 +13,35 @@ export interface GcSample {
   readonly writtenBytes: number;
   /** The part of them that is compacted. */
   readonly compactedBytes: number;
-  /** The part of that which is deleted. It advances only at the end of a slice. */
+  /** The part of that which is deleted. */
   readonly collectedBytes: number;
   readonly deletedRecordCount: number;
   readonly hasGarbage: boolean;
   readonly obstacle: GcObstacle | undefined;
 }
 
-/** The excess that is not slowed down is what the collector deletes in a second, within these bounds. */
-export const allowanceBytesMin: number = 16 * mebibyte;
+/** The allowance for the excess is what the collector deletes in a second, within these bounds. */
+const defaultAllowanceBytesMin = 16 * mebibyte;
 const allowanceBytesMax = 256 * mebibyte;
+/** The limit begins at this share of the allowance, where it is four times the collector's rate, so that it sets in gently. */
+const limitedShare = 0.5;
 /** From this share of the allowance on, the collector stops yielding to other work. That often ends the excess. */
 const urgentShare = 0.25;
-/** The lowest rate that is assumed for the collector, so that a stall of the store does not stop all writes at once. */
-const bytesPerSecondMin = mebibyte / 4;
+/**
+ * The collector is assumed to delete the smallest allowance within this many seconds, which gives 256 KiB a second. Its
+ * measured rate is much too low while it has only ever deleted a few records at a time.
+ */
+const allowanceSecondsMax = 64;
 const rateMemoryMs: Millis = 5_000;
 /** After n views, writers get 3 / (3 + n) of the deletions. The rest makes up for what they wrote during the views. */
 const viewShareBase = 3;
 
 export class GcPacer {
   private readonly rate = new RecentRate(rateMemoryMs);
+  private readonly allowanceBytesMin: number;
   private last: GcSample;
   private lastMs: Millis;
-  /** Like `collectedBytes`, but it also advances within a slice. */
+  /** Like `collectedBytes`, which is only a rough estimate for the garbage that an earlier process has left. */
   private deletedBytes: number;
   // The following fields describe one pass, which lasts until no garbage is left.
   /** The lowest debt that a compaction has left. */
@@ -45,10 +51,11 @@ export class GcPacer {
   /** Since then, the bytes written beyond the writers' share of the deletions. It is never negative. */
   private excessBytes = 0;
   /** It does not shrink during a pass, because the excess would then exceed it many times at once. */
-  private allowanceBytes = allowanceBytesMin;
+  private allowanceBytes: number;
   private viewCount = 0;
 
-  constructor(sample: GcSample, nowMs: Millis) {
+  constructor(sample: GcSample, nowMs: Millis, allowanceBytesMin: number = defaultAllowanceBytesMin) {
+    this.allowanceBytes = this.allowanceBytesMin = allowanceBytesMin;
     this.last = sample;
     this.lastMs = nowMs;
     this.deletedBytes = sample.collectedBytes;
@@ -64,13 +71,14 @@ export class GcPacer {
   }
 
   /**
-   * The rate of new versions that is allowed once the excess is `allowanceFactor` times the allowance. It is `Infinity`
-   * below that, and while a view is open, because waiting would then bring no deletion closer.
+   * The rate of new versions that is allowed. It equals the writers' share of the collector's rate when the excess is
+   * `allowanceFactor` times the allowance. It is `Infinity` while a view is open, because no deletion can proceed then.
    */
   limitBytesPerSecond(allowanceFactor: number = 1): number {
     const ratio = this.excessBytes / (allowanceFactor * this.allowanceBytes);
-    if (ratio <= 1 || this.last.obstacle === 'view') return Infinity;
-    return (this.writerShare * Math.max(bytesPerSecondMin, this.rate.bytesPerSecond)) / (ratio * ratio);
+    if (ratio <= limitedShare || this.last.obstacle === 'view') return Infinity;
+    const bytesPerSecond = Math.max(this.allowanceBytesMin / allowanceSecondsMax, this.rate.bytesPerSecond);
+    return (this.writerShare * bytesPerSecond) / (ratio * ratio);
   }
 
   /** Called after each batch of the store, and once per heartbeat. */
@@ -79,7 +87,9 @@ export class GcPacer {
     this.last = sample;
     this.lastMs = nowMs;
     const deletedBytes = this.countDeleted(last, sample);
-    if (last.hasGarbage) this.rate.record(deletedBytes, last.obstacle === undefined ? nowMs - lastMs : 0);
+    const workedMs = last.hasGarbage && last.obstacle === undefined ? nowMs - lastMs : 0;
+    if (deletedBytes > 0) this.rate.record(deletedBytes, workedMs);
+    else if (sample.hasGarbage) this.rate.recordWait(workedMs);
     if (!sample.hasGarbage) return this.endPass();
     if (last.obstacle === 'view' && sample.obstacle !== 'view') this.onViewsClosed();
     if (this.isBehind && last.obstacle !== 'view') {
@@ -121,6 +131,6 @@ export class GcPacer {
     this.lowestDebtBytes = Infinity;
     this.isBehind = false;
     this.excessBytes = this.viewCount = 0;
-    this.allowanceBytes = allowanceBytesMin;
+    this.allowanceBytes = this.allowanceBytesMin;
   }
 }

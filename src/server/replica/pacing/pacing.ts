@@ -39,7 +39,7 @@ export const explanationByDebtCause: Readonly<Record<DebtCause, string>> = {
   store: 'the store deletes it too slowly',
 };
 
-/** A follower pauses only at this multiple of the excess at which it asks the leader to slow down. */
+/** A follower's own pauses allow this multiple of the excess, so that it first asks the leader to slow down. */
 const pauseAllowanceFactor = 2;
 const logFullEventIntervalMs: Millis = 600_000;
 
@@ -63,7 +63,9 @@ export class Pacing {
     this.context = context;
     this.host = host;
     this.gate = new WriteGate(context);
-    this.gcPacer = new GcPacer(this.sampleGc(undefined), nowMs);
+    const { sliceRecords, allowanceBytes } = context.config.gcScale ?? {};
+    if (sliceRecords !== undefined) context.stateMachine.gc.sliceRecordsMax = sliceRecords;
+    this.gcPacer = new GcPacer(this.sampleGc(undefined), nowMs, allowanceBytes);
     this.backlog = new ApplyBacklog(context, nowMs);
     this.pauses = new ApplyPauses(context.env, () => host.resumeApplying());
     this.trend = new DebtTrend(nowMs);

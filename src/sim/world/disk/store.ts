@@ -10,6 +10,7 @@
 import { assert, assertNever } from '../../../base/assert.js';
 import { lowerBound, type ByteString } from '../../../base/bytes.js';
 import type { DoneCallback } from '../../../base/env.js';
+import { kibibyte } from '../../../base/settings.js';
 import {
   truncatePage,
   type HistoryPrefix,
@@ -33,6 +34,11 @@ export interface StoreTimes {
   readonly batchUsMean: number;
   /** Reads are slow only during a slow-disk fault, and never in random periods. */
   readonly hasSteadyReads?: boolean;
+}
+
+export interface HistoryCosts {
+  readonly writeMsPerKiB: number;
+  readonly deleteMsPerKiB: number;
 }
 
 const historyPrefixEnd = 'V0';
@@ -75,6 +81,8 @@ export class VirtualStore {
   slowdownFactor = 1;
   /** Fault: nothing completes before this moment. Microseconds of virtual time. */
   stuckUntilUs = 0;
+  /** Fault: the extra time that a batch takes for history. */
+  historyCosts: () => HistoryCosts | undefined = () => undefined;
   /** Called before each batch, so that the simulator can crash a process just before one. */
   beforeSideEffect: () => void = () => undefined;
   /** Called with each record of history that a batch removes. */
@@ -229,6 +237,7 @@ export class VirtualStore {
     const used = changesHistory ? [main, history] : [main];
     awaitSnapshotGates(used, 'write', (release) => {
       for (const { overlapChecker } of used) overlapChecker.onWriteStarted();
+      const costUs = this.historyCostUs(inFlightBatch.operations);
       if (this.rng.chance(0.5)) this.applyBatch(inFlightBatch);
       const finished: DoneCallback = (error) => {
         for (const { overlapChecker } of used) overlapChecker.onWriteFinished();
@@ -236,8 +245,20 @@ export class VirtualStore {
         done(error);
       };
       const { batchUsMin, batchUsMean } = this.times;
-      this.afterLatency(process, batchUsMean, () => this.completeBatch(inFlightBatch, finished), batchUsMin);
+      this.afterLatency(process, batchUsMean, () => this.completeBatch(inFlightBatch, finished), batchUsMin + costUs);
     });
+  }
+
+  private historyCostUs(operations: readonly StoreOperation[]): number {
+    const costs = this.historyCosts();
+    if (costs === undefined) return 0;
+    let costMs = 0;
+    for (const operation of operations) {
+      if (!isHistoryKey(operation.key)) continue;
+      if (operation.type === 'put') costMs += costs.writeMsPerKiB * operation.value.length;
+      else costMs += costs.deleteMsPerKiB * (this.values.get(operation.key)?.length ?? 0);
+    }
+    return (1_000 * costMs) / kibibyte;
   }
 
   /** Completes the batch, and then a pending `close`. A failed batch is settled as after a crash. */

@@ -9,7 +9,7 @@ import type { ClosableStore, StoreRecord, StoreManager } from '../../../kv/store
 import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import type { VirtualProcess } from '../machine/process.js';
-import { VirtualStore, type StoreTimes } from './store.js';
+import { VirtualStore, type HistoryCosts, type StoreTimes } from './store.js';
 
 /** A history record removed by compaction, with the time of its removal. */
 export interface RemovedRecord extends StoreRecord {
@@ -32,6 +32,8 @@ export class VirtualStores {
   private currentSlowdownFactor = 1;
   /** Whether `failNextBatch` was set while no store was open. */
   private isBatchFailurePending = false;
+  /** Fault: the extra time that a batch takes for history. */
+  historyCosts: HistoryCosts | undefined;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
   beforeSideEffect: () => void = () => undefined;
 
@@ -161,6 +163,7 @@ export class VirtualStores {
     const stream = name === 'db' ? this.name : `${this.name} ${name}`;
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
     store.slowdownFactor = this.currentSlowdownFactor;
+    store.historyCosts = () => this.historyCosts;
     store.beforeSideEffect = () => this.beforeSideEffect();
     store.onHistoryRemoved = (record) => {
       this.removedRecords.set(record.key, { ...record, atUs: this.scheduler.nowUs });

@@ -52,6 +52,7 @@ export function buildNodeConfig(knobs: Knobs, logEntriesMax = knobs.snapshotLogE
     leaderLease: knobs.leaderLease ?? false,
     dropHistoryOnLowDisk: true,
     sliceMs: knobs.sliceMs,
+    gcScale: { sliceRecords: knobs.gcSliceRecords, allowanceBytes: knobs.gcAllowanceBytes },
   };
   validateNodeConfig(config);
   return config;

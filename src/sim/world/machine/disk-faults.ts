@@ -35,6 +35,7 @@ export function clearDiskFaults(disk: VirtualDisk, stores: VirtualStores): void 
   stores.failNextBatch = false;
   disk.slowdownFactor = 1;
   stores.slowdownFactor = 1;
+  stores.historyCosts = undefined;
   disk.stuckUntilUs = 0;
   stores.stuckUntilUs = 0;
   disk.capacityBytes = Number.POSITIVE_INFINITY;
