@@ -19,8 +19,10 @@ afterAll(cleanUpAll);
 
 const findingsOf = ({ findings }: Diagnosis): string[] => findings.map(({ check, node }) => `${check} ${node}`);
 
+/** For a user without grants, who may not search the keys for logs. */
+const skippableChecks = ['log-retention', ...(process.platform === 'linux' ? [] : ['file-limits'])];
 const ranEveryCheck = ({ checks }: Diagnosis): boolean =>
-  checks.every(({ name, status }) => status !== 'skipped' || (process.platform !== 'linux' && name === 'file-limits'));
+  checks.every(({ name, status }) => status !== 'skipped' || skippableChecks.includes(name));
 
 /** Repeats the command until it has these findings, because a stalled machine can hide a node or the leader. */
 function untilFinds(

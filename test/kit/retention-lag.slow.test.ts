@@ -1,6 +1,7 @@
-// What the overview and the metrics report of a log whose expired events are not deleted.
+// What the overview, the metrics and `doctor` report of a log whose expired events are not deleted.
 
 import { expect, test } from 'vitest';
+import { checkLogRetention } from '../../src/cli/doctor/log-retention-check.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { formatKitMetrics } from '../../src/gateway/http/kit-metrics.js';
 import { log } from '../../src/kit/index.js';
@@ -39,9 +40,14 @@ test.for(['event', 'finished stream'])('an expired %s is overdue until it is tri
     const summary = await summaryOf(kv);
     expect(Math.abs((summary?.retentionOverdueMs ?? 0) - hourMs)).toBeLessThan(5_000);
     expect(summary?.retentionBehind).toEqual({ cause: 'unused' });
+    expect((await checkLogRetention(kv, 10_000)).problems).toMatchObject([{ advisory: true }]);
     await trimAll(kv, keys);
     await log(kv, keys.prefix, schemas).publish(added(2));
     expect(await summaryOf(kv)).toMatchObject({ retentionOverdueMs: 0 });
+    expect(await checkLogRetention(kv, 10_000)).toEqual({
+      summary: 'logs with a retention: 1, of which behind: 0',
+      problems: [],
+    });
   }),
 );
 
@@ -58,6 +64,9 @@ test('a log that keeps growing is reported with the cause', () =>
     expect(metrics).toMatch(/^kvorum_kit_retention_overdue_seconds\{kind="log",prefix="log\/"\} 360\d/m);
     expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="follower"} 1\n');
     expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="slow"} 0\n');
+    const [problem] = (await checkLogRetention(kv, 10_000)).problems;
+    expect(problem?.message).toContain('expired 60 minutes ago: the follower mail has not handled them');
+    expect(problem?.advisory).toBeUndefined();
   }));
 
 test('a log without a retention is never overdue', () =>
@@ -65,4 +74,14 @@ test('a log without a retention is never overdue', () =>
     await log(kv, keys.prefix, schemas).publish(added(1));
     await cluster.skip(2 * dayMs);
     expect(await summaryOf(kv)).not.toHaveProperty('retentionOverdueMs');
+    expect((await checkLogRetention(kv, 10_000)).summary).toBe('no log has a retention');
+  }));
+
+test('doctor skips the logs if the cluster does not respond in time', () =>
+  withNode(async (kv, cluster) => {
+    for (const node of cluster.nodes) cluster.cut(node, 'main');
+    const startedMs = cluster.now;
+    expect(await checkLogRetention(kv, 1_000)).toEqual({ summary: undefined, problems: [] });
+    expect(cluster.now - startedMs).toBeLessThan(1_100);
+    cluster.heal();
   }));

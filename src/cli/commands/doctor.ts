@@ -11,8 +11,12 @@ import { tokenFromEnvironment } from '../terminal/token.js';
 import { Deadline } from '../deadline.js';
 import { findOtherClusters } from '../other-clusters.js';
 import { diagnose, diagnosisLines } from '../doctor/diagnosis.js';
+import { checkLogRetention } from '../doctor/log-retention-check.js';
 import type { HttpOptions } from '../doctor/node-http.js';
 import { observeCluster } from '../doctor/observation.js';
+
+/** The check of the logs reads keys, so without a quorum it would take the whole timeout. */
+const logCheckMsMax = 2_000;
 
 interface DoctorFlags extends ClientFlags {
   readonly probe: boolean;
@@ -27,9 +31,11 @@ export function addDoctorCommand(program: Command): void {
 
 async function runDoctor(flags: DoctorFlags): Promise<void> {
   const deadline = new Deadline(flags.timeout);
-  const observation = await withClient(flags, async (client) =>
-    observeCluster(client, await httpOptionsFromFlags(flags), flags.probe, deadline),
-  );
+  const observation = await withClient(flags, async (client) => {
+    const cluster = await observeCluster(client, await httpOptionsFromFlags(flags), flags.probe, deadline);
+    if (!cluster.nodes.some(({ reachable }) => reachable)) return cluster;
+    return { ...cluster, logRetention: await checkLogRetention(client, Math.min(deadline.leftMs, logCheckMsMax)) };
+  });
   const otherClusters = await findOtherClusters(flags, observation.status, deadline);
   const diagnosis = diagnose({ ...observation, otherClusters });
   if (flags.json) await writeJson(diagnosis);

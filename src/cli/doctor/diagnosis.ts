@@ -10,7 +10,12 @@ import type { ClusterObservation } from './observation.js';
 import { checkBackups, checkDiskSpace, checkFileLimits, checkFsync, checkQuota } from './resource-checks.js';
 import type { CheckResult, Problem } from './results.js';
 
-const checkByName: Readonly<Record<string, (observation: ClusterObservation) => CheckResult>> = {
+interface Observation extends ClusterObservation {
+  /** This check reads keys, so it runs while the client is connected. Absent if no node is reachable. */
+  readonly logRetention?: CheckResult | undefined;
+}
+
+const checkByName: Readonly<Record<string, (observation: Observation) => CheckResult>> = {
   members: checkMembers,
   'failure-tolerance': checkFailureTolerance,
   elections: checkElections,
@@ -23,6 +28,7 @@ const checkByName: Readonly<Record<string, (observation: ClusterObservation) => 
   certificates: checkCertificates,
   quota: checkQuota,
   backups: checkBackups,
+  'log-retention': ({ logRetention }) => logRetention ?? { summary: undefined, problems: [] },
   'node-warnings': checkWarnings,
 };
 
@@ -43,7 +49,7 @@ export interface Diagnosis {
   })[];
 }
 
-export function diagnose(observation: ClusterObservation): Diagnosis {
+export function diagnose(observation: Observation): Diagnosis {
   const results = Object.entries(checkByName).map(([name, check]) => ({ name, ...check(observation) }));
   const findings = results
     .flatMap(({ name, problems }) =>
