@@ -625,6 +625,38 @@ tests:
     alert_rule_test:
       - { alertname: KvorumHistoryDropped, eval_time: 20m, exp_alerts: [] }
 
+  - name: KvorumBacklogGrowing fires
+    interval: 1m
+    input_series:
+      - series: kvorum_gc_debt_growing{job="kvorum", instance="n1", cause="backup"}
+        values: 1+0x30
+      - series: kvorum_kit_retention_behind{job="kit", instance="n1", kind="log", prefix="orders/", cause="follower"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumBacklogGrowing, eval_time: 14m, exp_alerts: [] }
+      - alertname: KvorumBacklogGrowing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: n1, cause: backup }
+            exp_annotations:
+              summary: 'Deletions on n1 fall further and further behind. The cause is: backup.'
+              runbook: docs/operations/runbook.md#kvorumbackloggrowing
+          - exp_labels: { severity: warning, job: kit, prefix: orders/, cause: follower }
+            exp_annotations:
+              summary: 'Deletions on orders/ fall further and further behind. The cause is: follower.'
+              runbook: docs/operations/runbook.md#kvorumbackloggrowing
+  - name: KvorumBacklogGrowing stays quiet
+    interval: 1m
+    input_series:
+      - series: kvorum_gc_debt_growing{job="kvorum", instance="n1", cause="store"}
+        values: 0+0x30
+      - series: kvorum_writes_held_seconds_total{job="kvorum", instance="n1", cause="gc"}
+        values: 0+50x30
+      - series: kvorum_kit_retention_behind{job="kit", instance="n1", kind="log", prefix="orders/", cause="unused"}
+        values: 1+0x30
+    alert_rule_test:
+      - { alertname: KvorumBacklogGrowing, eval_time: 20m, exp_alerts: [] }
+
   - name: KvorumQuotaWarning fires
     interval: 1m
     input_series:

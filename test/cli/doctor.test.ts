@@ -167,6 +167,21 @@ test.each<[string, Changes, RegExp[]]>([
     { metrics: { ...hourly, kvorum_backup_age_seconds: 9_000, kvorum_backup_failing: 1 } },
     [/^critical backups n1/, /^warning backups n1/],
   ],
+  [
+    'a debt that keeps growing',
+    { metrics: { kvorum_gc_debt_bytes: 2 ** 30, 'kvorum_gc_debt_growing{cause="backup"}': 1 } },
+    [/^warning backlogs n1 compacted history keeps growing, to 1.* because backups block/],
+  ],
+  [
+    'writers that are slowed down',
+    { metrics: { kvorum_gc_debt_bytes: 2 ** 30, 'kvorum_writes_held_seconds_total{cause="gc"}': 50 } },
+    [],
+  ],
+  [
+    'a node that applies too slowly',
+    { metrics: { kvorum_gc_debt_bytes: 0, kvorum_apply_lag_seconds: 20, kvorum_apply_lag_bytes: 2 ** 28 } },
+    [/^warning backlogs n1 268.4 MB of its log wait to be applied/],
+  ],
   ['a low file limit', { metrics: { process_max_fds: 1_024 } }, [/^warning file-limits n1 .*LimitNOFILE=65536/]],
   ['many open files', { metrics: { process_open_fds: 60_000 } }, [/^warning file-limits n1 60000 of 65536/]],
   ['descriptor shortages', { metrics: { kvorum_descriptor_shortages_total: 1 } }, [/^warning file-limits n1/]],

@@ -1,7 +1,7 @@
 // Mutants of compaction: which history is dropped, which records are deleted, and snapshots of compacted
 // stores.
 
-import type { Mutant } from './mutant.js';
+import { mutant, type Mutant } from './mutant.js';
 
 const change = 'kv/write-txn.ts';
 const gc = 'kv/gc.ts';
@@ -137,6 +137,21 @@ export const compactionMutants: readonly Mutant[] = [
     test: paceTest,
     edits: [{ file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.hasBacklog', replace: '' }],
   },
+  mutant(
+    'K12',
+    'a view is captured between the batches of one slice',
+    ['server/replica/store-writer.ts', 'if (this.context.stateMachine.gc.isMidSlice) return true;', ''],
+    ['test/kv/gc-large-revision.test.ts', 'flushes run between the batches of a slice, and a view waits for its end'],
+  ),
+  mutant(
+    'K13',
+    'the first batch of a slice records the whole slice as deleted',
+    [gc, 'slice.recordCount === 0 ? slice', 'slice.recordCount >= 0 ? slice'],
+    [
+      'test/kv/gc-large-revision.test.ts',
+      'between two batches, a snapshot, a backup and a restart all find a valid store',
+    ],
+  ),
   {
     id: 'K11',
     name: 'removal never pauses again once it has fallen behind',

@@ -3,6 +3,7 @@
 
 import { escapeControls } from '../../base/escapes.js';
 import { colorize, type Color } from '../terminal/output.js';
+import { checkBacklogs } from './backlog-check.js';
 import { checkElections, checkFailureTolerance, checkMembers, checkVersions, checkWarnings } from './cluster-checks.js';
 import { checkCertificates, checkClocks } from './network-checks.js';
 import { checkRoundTrips } from './round-trip-check.js';
@@ -28,6 +29,7 @@ const checkByName: Readonly<Record<string, (observation: Observation) => CheckRe
   certificates: checkCertificates,
   quota: checkQuota,
   backups: checkBackups,
+  backlogs: checkBacklogs,
   'log-retention': ({ logRetention }) => logRetention ?? { summary: undefined, problems: [] },
   'node-warnings': checkWarnings,
 };

@@ -24,6 +24,7 @@ import { HashRng } from '../hash-rng.js';
 import type { Scheduler } from '../scheduler.js';
 import { latencyUsMax } from './disk.js';
 import { diskError } from './directories.js';
+import { SortedKeys } from './sorted-keys.js';
 import type { VirtualProcess } from '../machine/process.js';
 
 const historyPrefix: HistoryPrefix = 'V/';
@@ -68,8 +69,7 @@ export class VirtualStore {
   /** One bit for each of 32 recurring periods: whether reads are slow in it. */
   private readonly slowReadPeriodBitmask: number;
   private readonly values = new Map<ByteString, Uint8Array>();
-  /** The keys of `values`, ascending. */
-  private readonly keys: ByteString[] = [];
+  private readonly keys = new SortedKeys();
   /** The highest key of history that the store has ever held. */
   private highestHistoryKey: ByteString = '';
   private inFlightBatch: InFlightBatch | undefined;
@@ -182,13 +182,13 @@ export class VirtualStore {
   /** Fault: replaces the store's contents with these records. Call only while no process runs. */
   replace(records: readonly StoreRecord[]): void {
     this.values.clear();
-    this.keys.length = 0;
+    this.keys.clear();
     for (const { key, value } of records) this.setOrDelete(key, value);
   }
 
   /** All records, ascending. */
   records(): StoreRecord[] {
-    return this.keys.map((key) => ({ key, value: this.values.get(key) as Uint8Array }));
+    return this.keys.ascending.map((key) => ({ key, value: this.values.get(key) as Uint8Array }));
   }
 
   /**
@@ -312,19 +312,15 @@ export class VirtualStore {
     if (key > this.highestHistoryKey && isHistoryKey(key)) this.highestHistoryKey = key;
     if (value !== undefined) {
       this.values.set(key, value);
-      if (!known) this.keys.splice(this.lowerBoundIndex(key), 0, key);
+      if (!known) this.keys.add(key);
     } else if (known) {
       this.values.delete(key);
-      this.keys.splice(this.lowerBoundIndex(key), 1);
+      this.keys.delete(key);
     }
   }
 
   private range(range: StoreRange): readonly StoreRecord[] {
-    return selectRange(this.keys, this.values, range);
-  }
-
-  private lowerBoundIndex(key: ByteString): number {
-    return lowerBound(this.keys, key);
+    return selectRange(this.keys.ascending, this.values, range);
   }
 
   private afterLatency(process: VirtualProcess, meanUs: number, action: () => void, minUs = 5): void {
