@@ -12,7 +12,7 @@ const explanationByCause: Readonly<Record<string, readonly [reason: string, advi
   ],
   store: ['the store deletes it too slowly', 'Check the disk with iostat -x 1 and the CPU with top.'],
 };
-/** The threshold of the alert `KvorumApplyLag`. */
+/** The threshold of the alert KvorumApplyLag. */
 const applyLagMsMax = 5_000;
 
 export function checkBacklogs({ nodes }: ClusterObservation): CheckResult {
