@@ -81,3 +81,17 @@ test('with checkOnly, reindex reports what it would do, and writes nothing', () 
     expect((await kv.getWithRevision('any')).revision).toBe(revision);
     await expect(users.reindex({ checkOnly: 'yes' as never })).rejects.toThrow('checkOnly');
   }));
+
+test('a writer with rights only to its own index does not attempt the check, which would be refused and audited', () =>
+  withCluster(async ({ access }, cluster) => {
+    const grants = ['users/', 'by/email'].map((prefix) => ({ prefix, read: true, write: true }));
+    await access.putRole({ name: 'writer', grants });
+    await access.putUser({ name: 'writer', roles: ['writer'] });
+    await access.putUser({ name: 'admin', roles: ['root'] });
+    const kv = cluster.client({ token: (await access.createToken('writer')).token });
+    await cluster.client({ token: (await access.createToken('admin')).token }).access.enable();
+    const [explain, range] = [vi.spyOn(kv.access, 'explain'), vi.spyOn(kv, 'range')];
+    await plainUsers(kv).indexed('by/', { email }).put('1', { email: 'a' });
+    await cluster.advance(1_000);
+    expect([explain.mock.calls.length, range.mock.calls.length]).toEqual([1, 0]);
+  }));
