@@ -76,6 +76,13 @@ describe('encrypted backups', async () => {
 });
 
 describe('the directory', () => {
+  test.each([3, 30])('retention leaves the same number of %i backups', async (count) => {
+    const path = mkdtempSync(join(root, 'd'));
+    const { backups, save } = directoryAt(path);
+    for (let saved = 1; saved <= count; saved++) await backups.prune(await save(1_000 * saved), 2, step);
+    expect(readdirSync(path)).toHaveLength(2);
+  });
+
   test('retention deletes only older backups of the same node and cluster', async () => {
     const path = mkdtempSync(join(root, 'd'));
     const { backups, save } = directoryAt(path);

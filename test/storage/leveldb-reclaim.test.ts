@@ -81,6 +81,19 @@ test('a few large records are reclaimed by their bytes, and the records between 
   for (const key of kept) expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
 });
 
+test.each([1, 10])('the space of deleted history does not add up over %i rounds', async (rounds) => {
+  const recordsPerRound = 40;
+  const keys = keysOf(rounds * recordsPerRound);
+  for (let first = 0; first < keys.length; first += recordsPerRound) {
+    const written = keys.slice(first, first + recordsPerRound);
+    await write(written.map((key) => ({ type: 'put', key, value: Buffer.alloc(valueBytes, key, 'latin1') })));
+    await remove(written);
+  }
+  vi.useRealTimers();
+  // Less than one round may stay, because that is not worth a compaction.
+  await until(async () => (await settledMiB()) < 10, 'a size below 10 MiB', settledMiB);
+});
+
 test('deletions add up over batches', async () => {
   const keys = keysOf(48);
   await fill(keys);

@@ -105,3 +105,14 @@ test('the leader deletes the records of old hours, and keeps those that still co
   await http.cluster.advance(7_000);
   expect(await records()).toEqual(before.filter((_, at) => at % 4 >= 2 || at >= 8));
 });
+
+test.each([300, 3_000])('one sweep deletes all %i records of an old hour', async (count) => {
+  for (let first = 0; first < count; first += 100) {
+    const success = Array.from({ length: 100 }, (_, at) => ({ put: `kvorum/requests/ada/1/${first + at}`, value: '' }));
+    expect((await http.post('/txn', { success })).json).toMatchObject({ succeeded: true });
+  }
+  http.clockOffsetMs = 5 * hourMs;
+  http.apiOf(http.cluster.leader);
+  await http.cluster.advance(70_000);
+  expect((await http.get('/range?prefix=kvorum/')).json.entries).toEqual([]);
+});
