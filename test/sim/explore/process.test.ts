@@ -119,6 +119,14 @@ test('a signal from the scenario reaches every instance', async () => {
   });
 });
 
+test("the scenario's other listeners are those of the test", async () => {
+  const listener = () => undefined;
+  await runOnce(() => process.on('exit', listener).on('SIGTERM', listener));
+  const isKept = [process.listeners('exit').includes(listener), process.listeners('SIGTERM').includes(listener)];
+  process.off('exit', listener);
+  expect(isKept).toEqual([true, false]);
+});
+
 test('neither a call nor a job that always exits keeps the run from ending', async () => {
   await runOnce(async (world) => {
     world.service('job', () => process.exit(0), { instances: 1 });

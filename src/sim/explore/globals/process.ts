@@ -32,10 +32,14 @@ function isSignal(event: unknown): event is string {
   return typeof event === 'string' && event in signalNumbers;
 }
 
-/** The scenario is part of the test, so its listeners for warnings are those of the real process. */
+/** The scenario is part of the test, so it shares all events but the signals with the real process. */
+function isRealEvent(host: Host, event: unknown): boolean {
+  return host.name === scenarioName && event !== undefined && !isSignal(event);
+}
+
 function forwardToListeners(name: (typeof listenerMethods)[number]): VirtualFunction {
   return (host, parameters: unknown[], callReal) => {
-    if (host.name === scenarioName && parameters[0] === 'warning') return callReal();
+    if (isRealEvent(host, parameters[0])) return callReal();
     const result: unknown = Reflect.apply(host.listeners[name], host.listeners, parameters);
     return result === host.listeners ? process : result;
   };
@@ -50,7 +54,7 @@ function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: ()
   }
   if (isSignal(event)) return host.events.emitSignal(event);
   const hasListeners = host.listeners.emit(event, ...rest);
-  return (event === 'warning' && runOutsideHosts(callReal)) || hasListeners;
+  return ((event === 'warning' || isRealEvent(host, event)) && runOutsideHosts(callReal)) || hasListeners;
 }
 
 function exit(host: Host, [given]: [ExitCode]): never {
