@@ -24,7 +24,7 @@ const schedulers: Record<string, (callback: () => void) => unknown> = {
   },
   setImmediate: (callback) => setImmediate(callback),
   nextTick: (callback) => process.nextTick(callback),
-  queueMicrotask: (callback) => queueMicrotask(callback),
+  queueMicrotask,
   promise: (callback) => void Promise.resolve().then(callback),
   sleep: (callback) => void timers.setTimeout(1).then(callback),
   abortListener: (callback) => {

@@ -125,15 +125,13 @@ export class Host {
   /** Runs `callback` now, as this host's code. */
   run(callback: () => void): void {
     lendExitCode(this);
-    hostContext.run(this.context, () => this.catchErrors(callback));
-  }
-
-  catchErrors(callback: () => void): void {
-    try {
-      callback();
-    } catch (error) {
-      this.events.onUncaught(error, 'uncaughtException');
-    }
+    hostContext.run(this.context, () => {
+      try {
+        callback();
+      } catch (error) {
+        this.events.onUncaught(error, 'uncaughtException');
+      }
+    });
   }
 
   /** Runs `callback` in an event of this host, which waits while the host is frozen and is dropped once it is dead. */

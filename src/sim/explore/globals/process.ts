@@ -1,8 +1,8 @@
 // The virtual `process` of a host: its listeners, its signals and its exit concern only that host, and never the test runner.
 
 import { KvorumError } from '../../../base/errors.js';
-import type { ExitCode } from './exit-code.js';
-import { runOutsideHosts, scenarioName, type Host } from './host.js';
+import { currentBorrower, type ExitCode } from './exit-code.js';
+import { Host, hostContext, runOutsideHosts, scenarioName } from './host.js';
 import type { Replacement, VirtualFunction } from './types.js';
 
 const listenerMethods = [
@@ -49,12 +49,18 @@ function forwardToListeners(name: (typeof listenerMethods)[number]): VirtualFunc
 function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: () => unknown): unknown {
   if (event === 'uncaughtExceptionMonitor') return true;
   if (event === 'unhandledRejection' || event === 'uncaughtException') {
-    host.events.onUncaught(rest[0], event, rest[1]);
+    hostContext.run({ host }, () => host.events.onUncaught(rest[0], event, rest[1]));
     return true;
   }
   if (isSignal(event)) return host.events.emitSignal(event);
   const hasListeners = host.listeners.emit(event, ...rest);
   return ((event === 'warning' || isRealEvent(host, event)) && runOutsideHosts(callReal)) || hasListeners;
+}
+
+/** Before Node 24, an error in a microtask is reported without its context. */
+function findThrowingHost([event]: readonly unknown[]): Host | undefined {
+  const host = event === 'uncaughtException' || event === 'uncaughtExceptionMonitor' ? currentBorrower() : undefined;
+  return host instanceof Host ? host : undefined;
 }
 
 function exit(host: Host, [given]: [ExitCode]): never {
@@ -92,6 +98,7 @@ function emitWarning(host: Host, [warning]: [string | Error], callReal: () => un
 export function processReplacements(): Replacement[] {
   return [
     ...listenerMethods.map((name) => ({ owner: process, name, call: forwardToListeners(name) })),
-    ...Object.entries({ emit, exit, abort, kill, emitWarning }).map(([name, call]) => ({ owner: process, name, call })),
+    { owner: process, name: 'emit', call: emit, findHost: findThrowingHost },
+    ...Object.entries({ exit, abort, kill, emitWarning }).map(([name, call]) => ({ owner: process, name, call })),
   ];
 }

@@ -5,7 +5,7 @@ import type { Host } from './host.js';
 import { processReplacements } from './process.js';
 import { randomReplacements } from './random.js';
 import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
-import type { CallReal, Replacement, VirtualFunction } from './types.js';
+import type { Replacement, VirtualFunction } from './types.js';
 
 type Callback = (...parameters: unknown[]) => void;
 type PromiseParameters = [value?: unknown, options?: object];
@@ -101,17 +101,6 @@ function clockReplacements(): Replacement[] {
   ];
 }
 
-/** Node reports an error in a microtask without its context, so the host has to catch it. */
-function queueHostMicrotask(host: Host, [callback]: [Callback], callReal: CallReal): unknown {
-  return typeof callback === 'function' ? callReal([() => host.catchErrors(callback)]) : callReal();
-}
-
 export function listReplacements(): Replacement[] {
-  return [
-    ...timerReplacements(),
-    ...clockReplacements(),
-    ...randomReplacements(),
-    ...processReplacements(),
-    { owner: globalThis, name: 'queueMicrotask', call: queueHostMicrotask },
-  ];
+  return [...timerReplacements(), ...clockReplacements(), ...randomReplacements(), ...processReplacements()];
 }
