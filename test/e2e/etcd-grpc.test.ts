@@ -58,6 +58,7 @@ interface Script {
 async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, transport = {} }: Script = {}) {
   const calls: EtcdCall[] = [];
   const server = {
+    countCall: () => undefined,
     serveUnary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
     serveStream: (_name: string, _requests: unknown, call: EtcdCall, out: ResponseStream<unknown>) => (
       calls.push(call),
