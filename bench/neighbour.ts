@@ -3,13 +3,14 @@
 //   npm run bench:run -- neighbour [--workloads idle,small-puts,...] [--build DIRECTORY]
 //
 // The quiet service puts and gets 20 times a second, and holds a lock with a TTL of 3 s. Another process runs these
-// workloads in turn. The last two use the keys of small-puts, which therefore runs with them.
+// workloads in turn. `listings` and `delete` use the keys of small-puts, which therefore runs with them.
 //
 //   idle         nothing, for 4 s
 //   small-puts   20,000 puts of 1 KiB in flight, for 12 s
 //   large-puts   100 puts of 512 KiB in flight, for 12 s
 //   listings     16 listings of a sixteenth of the small keys at a time, for 12 s
 //   delete       one request that deletes all small keys
+//   overwrites   64 batches of 100 small puts in flight and frequent compactions, for 40 s, which outruns garbage collection
 //
 // The three nodes share one core, and the two clients another. --build measures the nodes and the client of another
 // built tree. It needs Linux, two cores and `taskset`. It exits with 1 if the quiet service loses a request or its lock.
@@ -28,7 +29,7 @@ import { parseChoices } from './options.js';
 import { recordFigure } from './report/record.js';
 
 const { values } = parseArgs({ options: { workloads: { type: 'string' }, build: { type: 'string', default: '.' } } });
-const workloads = ['idle', 'small-puts', 'large-puts', 'listings', 'delete'];
+const workloads = ['idle', 'small-puts', 'large-puts', 'listings', 'delete', 'overwrites'];
 const chosen = new Set(parseChoices('--workloads', values.workloads, workloads));
 if (chosen.has('listings') || chosen.has('delete')) chosen.add('small-puts');
 const libraryUrl = pathToFileURL(resolve(values.build, 'dist/client/index.js')).href;
