@@ -9,6 +9,7 @@
 //   batches   8 writers overwrite 20,000 keys of 32 bytes, in batches of 100
 //   large     8 writers overwrite 100 keys of 256 KiB
 //   queue     8 writers each add 50 keys and delete the 50 oldest
+//   purge     like batches, while one more writer keeps adding 200,000 keys and deleting them in one revision
 //   events    512 callers publish events to one log
 //   streams   64 callers each append three events to a new stream, and finish it
 //   tasks     512 callers start tasks, and one worker runs them

@@ -66,7 +66,7 @@ export async function runOnKvorum(workload: Workload, options: RunOptions): Prom
   const system = await startDistantKvorum(build, build, 0);
   const clients = await connectBuild(build, system.addresses, false);
   const [observer] = (await connectBuild(build, system.addresses, false)) as [KvorumClient];
-  const running = await workload.start(clients, build, shape);
+  const running = await workload.start(clients, build, shape, system.addresses[0] ?? '');
   const writers = new Writers(running);
   const takeSample = async (): Promise<Sample> => {
     const { retainedPrefix: prefix } = running;

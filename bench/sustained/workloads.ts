@@ -28,12 +28,18 @@ export interface Workload {
   readonly keepsDefaultHistory?: boolean;
   /** Set if etcd can run the workload too. */
   readonly overwrites?: Overwrites;
-  start(clients: readonly KvorumClient[], build: string, shape?: Partial<Overwrites>): Promise<RunningWorkload>;
+  start(
+    clients: readonly KvorumClient[],
+    build: string,
+    shape: Partial<Overwrites>,
+    address: string,
+  ): Promise<RunningWorkload>;
 }
 
 /** The retention of the kit's records and of the compacted history, so that minutes stand for hours. */
 export const shortRetentionMs = 5_000;
 
+const batches: Overwrites = { writers: 8, keys: 20_000, valueBytes: 32, putsPerWrite: 100 };
 const keyOf = (prefix: string, index: number): string => prefix + String(index).padStart(10, '0');
 const clientOf = (clients: readonly KvorumClient[], writer = 0): KvorumClient =>
   clients[writer % clients.length] as KvorumClient;
@@ -69,6 +75,36 @@ function startQueue(clients: readonly KvorumClient[]): Promise<RunningWorkload> 
     return steps.length;
   };
   return Promise.resolve({ writers: 8, step });
+}
+
+/** Beside batched overwrites, one writer keeps adding 200,000 keys and deleting them in one revision, as only the etcd API can. */
+async function startPurge(
+  clients: readonly KvorumClient[],
+  build: string,
+  _shape: unknown,
+  address: string,
+): Promise<RunningWorkload> {
+  const overwrites = await overwriting(batches).start(clients, build, {}, address);
+  const [keyCount, keysPerWrite] = [200_000, 1_000];
+  const body = JSON.stringify({ key: btoa('purged/'), range_end: btoa('purged0') });
+  let next = 0;
+  const fillOrPurge = async (): Promise<number> => {
+    if (next < keyCount) {
+      await clientOf(clients).batch(
+        Array.from({ length: keysPerWrite }, () => ({ put: keyOf('purged/', next++), value: 'v' })),
+      );
+      return keysPerWrite;
+    }
+    const response = await fetch(`http://${address}/v3/kv/deleterange`, { method: 'POST', body });
+    const text = await response.text();
+    if (!response.ok) throw new Error(text);
+    next = 0;
+    return keyCount;
+  };
+  return {
+    writers: overwrites.writers + 1,
+    step: (writer) => (writer === 0 ? fillOrPurge() : overwrites.step(writer)),
+  };
 }
 
 /** Loads the kit of a build, and lifts its lower bound of ten minutes on a retention. */
@@ -124,10 +160,11 @@ export const workloads: Readonly<Record<string, Workload>> = {
   batches: {
     minutes: 10,
     keepsDefaultHistory: true,
-    ...overwriting({ writers: 8, keys: 20_000, valueBytes: 32, putsPerWrite: 100 }),
+    ...overwriting(batches),
   },
   large: { minutes: 10, start: overwriting({ writers: 8, keys: 100, valueBytes: 262_144, putsPerWrite: 1 }).start },
   queue: { minutes: 10, start: startQueue },
+  purge: { minutes: 10, start: startPurge },
   events: { minutes: 10, start: startEvents },
   streams: { minutes: 10, start: startStreams },
   tasks: { minutes: 10, start: startTasks },

@@ -31,7 +31,7 @@ export class ScheduledWrite<Item> implements WriteShare {
   readonly user: string;
   readonly caller: unknown;
   readonly cost: number;
-  /** It grants or renews leases. */
+  /** It takes the lane of the leases: it grants or renews some, or the leader's gate has let it pass. */
   readonly isLease: boolean;
   /** It is a renewal that may overtake grants. The owner sets this before `add`. */
   isUrgentRenewal = false;
@@ -74,6 +74,11 @@ export class WriteScheduler<Item> {
 
   get hasQueuedWrites(): boolean {
     return this.renewalLane.cost + this.leaseLane.cost + this.ordinaryLane.cost > 0;
+  }
+
+  /** Whether the ordinary lane has a write of this caller. */
+  hasOrdinaryWriteOf(share: WriteShare): boolean {
+    return this.ordinaryLane.oldestOf(share) !== undefined;
   }
 
   /** Whether the next stage responds, but takes writes more slowly than they arrive. An outage is not an overload. */

@@ -42,6 +42,7 @@ export interface ProposalsOptions {
   readonly gate?: {
     readonly isLimited: boolean;
     admit(sizeBytes: number, cost: number, nowMs: Millis): boolean;
+    admitQuiet(caller: object, sizeBytes: number, cost: number, mayPass: boolean): boolean;
   };
   /** Responds with `OVERLOADED` to a write that was not proposed. */
   refuse(write: PendingWrite, message: string): void;
@@ -111,7 +112,8 @@ export class Proposals {
       command: { operation },
     } = write;
     const cost = writeCost(operation, encodedCommand.length);
-    const scheduled = new ScheduledWrite(write, caller.principal.name, caller, cost, isLeaseOperation(operation.kind));
+    const goesFirst = isLeaseOperation(operation.kind) || this.passesGate(write, cost);
+    const scheduled = new ScheduledWrite(write, caller.principal.name, caller, cost, goesFirst);
     const hasRoom = (): boolean => this.hasRoomFor(encodedCommand.length);
     if (!hasRoom() && !this.scheduler.makeRoom(scheduled, hasRoom, (excess) => this.refuse(excess, queueFullMessage))) {
       this.options.refuse(write, queueFullMessage);
@@ -215,6 +217,14 @@ export class Proposals {
       this.release(scheduled);
       respond(item, isInFlight);
     }
+  }
+
+  /** A quiet caller's write takes the lane of the leases, unless it would overtake an earlier write of that caller. */
+  private passesGate({ caller, encodedCommand }: PendingWrite, cost: number): boolean {
+    const { gate } = this.options;
+    if (gate?.isLimited !== true) return false;
+    const isFirst = !this.scheduler.hasOrdinaryWriteOf({ user: caller.principal.name, caller, cost });
+    return gate.admitQuiet(caller, encodedCommand.length, cost, isFirst);
   }
 
   private hasRoomFor(bytes: number): boolean {

@@ -49,7 +49,7 @@ export const pacingMetrics = {
   },
   kvorum_apply_lag_bytes: {
     type: 'gauge',
-    help: 'Size of the committed entries in the log that this node has not applied. A follower accepts no more entries above `snapshot.logBytesMax`, or a quarter of `wal.quotaBytes` if that is less.',
+    help: 'Size of the committed entries in the log that this node has not applied. A follower that lags accepts no more above `snapshot.logBytesMax`, or above three times that if commits need it.',
     unit: 'bytes',
     sourceModule,
     read: ({ node }: PacingMetricSource): number => node.pacingStats?.unappliedBytes ?? 0,

@@ -170,7 +170,7 @@ export class Replica implements RaftOutputHandler {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
     // To the leader, the message is lost. Probes are ignored too, so that it sends no more until there is space.
-    if (mayAppend && this.pacing.refusesEntries()) return;
+    if (mayAppend && this.pacing.refusesEntries(message.leaderCommit)) return;
     if (mayAppend) checkPayloads(message, this.context.formatSupport);
     if (message.kind === 'heartbeat' && this.rollbackDetector.provesRollback(message, this.raft)) {
       this.context.fail(rollbackError(message, this.raft.lastIndex));

@@ -27,7 +27,7 @@ export interface ReplicaHandle {
   readonly clusterClock: Pick<ClusterClock, 'nextEntryTimes'>;
   readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
-  readonly writeGate: Pick<WriteGate, 'admit' | 'isLimited'>;
+  readonly writeGate: Pick<WriteGate, 'admit' | 'admitQuiet' | 'isLimited'>;
   readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */

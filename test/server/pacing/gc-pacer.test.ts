@@ -110,6 +110,15 @@ describe('no write is held back', () => {
     expect(store.heldTicks).toBe(0);
   });
 
+  test('in a burst or in ordinary load after the reclaimer has delayed the collection of one large compaction', () => {
+    const store = new Store(5).run(100, { offered: 20 });
+    store.compactAll();
+    const obstacleAt = (second: number) => (second % 50 > 30 ? 'reclaiming' : undefined);
+    store.run(130, { offered: 2, compactsEverySeconds: 1, obstacleAt }).run(10, { offered: 50 });
+    expect(store.debtBytes).toBeGreaterThan(0);
+    expect(store.heldTicks).toBe(0);
+  });
+
   test('during a long backup, or in ordinary load and a burst after it', () => {
     const store = new Store(10).run(60, { offered: 5, compactsEverySeconds: 5 });
     store.run(600, { offered: 5, compactsEverySeconds: 5, obstacleAt: () => 'view' });

@@ -57,13 +57,38 @@ test('a busy writer gets the limit, while its renewal and the write of a quiet c
   const [renewal, quiet] = [add({ kind: 'keepLeases', leaseIds: [1] }), add(put('quiet', ''), new FakeCaller())];
   time.run(1_000);
   expect(appliedAtMs.get(renewal)).toBe(10_000);
-  expect(appliedAtMs.get(quiet)).toBeLessThan(10_110);
+  expect(appliedAtMs.get(quiet)).toBe(10_000);
   expect(gate.heldMsByCause).toEqual({ gc: expect.closeTo(11_000, -3) as number, apply: 0 });
   expect(events).toEqual(['writesHeldBack']);
 
   gate.update(Infinity, () => true);
   for (let flush = 0; flush < 10; flush++) add(put('k', ''));
   expect(appliedAtMs.size).toBe(212);
+});
+
+test("a quiet caller does not wait for another's large write, and keeps the order of its own", () => {
+  const { time, gate, add, appliedAtMs } = createLeader();
+  gate.update(100_000, () => true);
+  const huge = put('k', 'x'.repeat(1_000_000));
+  for (let write = 0; write < 3; write++) add(huge);
+  const caller = new FakeCaller();
+  for (let write = 0; write < 50; write++) {
+    expect(appliedAtMs.get(add(put('quiet', ''), caller))).toBe(time.nowMs);
+    time.run(100);
+  }
+  const ordered = [add(huge, caller), add(put('quiet', ''), caller)];
+  time.run(50_000);
+  expect([...appliedAtMs.keys()].filter((write) => ordered.includes(write))).toEqual(ordered);
+});
+
+test('a crowd of quiet callers gets no more than the limit', () => {
+  const { time, gate, add, appliedAtMs } = createLeader();
+  gate.update(100_000, () => true);
+  for (let write = 0; write < 2_000; write++) {
+    add(put('k', 'x'.repeat(1_000)), new FakeCaller());
+    time.run(2);
+  }
+  expect(appliedAtMs.size).toBeLessThan(400);
 });
 
 test('a write that is held back beyond its timeout is refused, and not applied late', () => {

@@ -18,37 +18,50 @@ export interface ApplyBacklogContext {
   readonly wal: Pick<Wal, 'entryBytesBetween'>;
 }
 
-/** A follower asks for a limit once an entry has waited this long. */
+/** A follower lags once an entry has waited this long. */
 const lagMsMin: Millis = 500;
-/** The limit stays this long after the last such wait. Without it, the writers would rebuild the backlog at once. */
-const limitMemoryMs: Millis = 10_000;
+/** It asks for a limit only above this share of `logBytesMax`, because one slow entry shows no excess of writes. */
+const limitedShareMin = 1 / 256;
 /** The limit steers the backlog towards what the follower applies in this time. */
 const targetLagMs: Millis = 1_000;
 /** The bounds of the limit, as multiples of the rate at which the follower has lately applied entries. */
 const rateFactorMin = 0.25;
 const rateFactorMax = 2;
+/** After the last lag, the upper bound doubles this often. An abrupt end would let the writers rebuild the backlog. */
+const doublingMs: Millis = 250;
+const limitMemoryMs: Millis = 10 * doublingMs;
 /** The lowest limit fills the log in this many seconds, so ordinary load continues beside a hung store. */
 const fillSecondsMax = 1_024;
 const rateMemoryMs: Millis = 2_000;
-
-/** The unapplied entries at which a follower accepts no more. The rest of the quota is for entries in transit. */
-export function unappliedBytesMax({ snapshot, wal }: Pick<ApplyBacklogContext['config'], 'snapshot' | 'wal'>): number {
-  return Math.min(snapshot.logBytesMax, wal.quotaBytes / 4);
-}
+/** A leader whose commit index has stood still this long is idle, or needs this follower to commit. */
+const commitStallMs: Millis = 300;
+/** This covers the log that a leader keeps for a follower beyond the usual bound (log-retention.ts). */
+const neededFactor = 3;
 
 export class ApplyBacklog {
   private readonly context: ApplyBacklogContext;
+  /** The unapplied entries at which a lagging follower accepts no more, if the cluster commits without it. */
+  private readonly usualBytesMax: number;
+  /** The bound in any case. The rest of the quota is for applied entries, and for those in transit. */
+  private readonly bytesMax: number;
   private readonly rate = new RecentRate(rateMemoryMs);
   private lastSample: { readonly appliedIndex: LogIndex; readonly atMs: Millis };
   /** An index that is not known to be applied, and when it was seen to be committed. */
   private awaited: { readonly index: LogIndex; readonly sinceMs: Millis };
-  private limitUntilMs: Millis = -Infinity;
+  private leaderCommit: { readonly index: LogIndex; readonly sinceMs: Millis };
+  private laggedAtMs: Millis = -Infinity;
   private wasFull = false;
 
   constructor(context: ApplyBacklogContext, nowMs: Millis) {
+    const { snapshot, wal, raft } = context.config;
     this.context = context;
+    this.usualBytesMax = Math.min(snapshot.logBytesMax, wal.quotaBytes / 4);
+    this.bytesMax = Math.min(
+      Math.max(neededFactor * snapshot.logBytesMax, 4 * raft.inFlightBytesMax),
+      wal.quotaBytes / 2,
+    );
     this.lastSample = { appliedIndex: context.raft.appliedIndex, atMs: nowMs };
-    this.awaited = { index: 0, sinceMs: nowMs };
+    this.awaited = this.leaderCommit = { index: 0, sinceMs: nowMs };
   }
 
   /** Uncommitted entries do not count. Only further entries could commit or replace them. */
@@ -58,24 +71,28 @@ export class ApplyBacklog {
   }
 
   /**
-   * Whether entries must be refused. Applying needs no further message, so this always ends. It ends only when there
-   * is space for all that the leader sends at once, because the leader would otherwise send most entries many times.
+   * Whether an AppendEntries with this commit index must be refused. Applying needs no further message, so this always
+   * ends. It ends only when there is space for all that the leader sends at once, because the leader would otherwise
+   * send most entries many times.
    */
-  checkFull(): boolean {
-    const { config } = this.context;
-    const bytesMax = unappliedBytesMax(config);
-    const marginBytes = this.wasFull ? Math.min(bytesMax / 4, config.raft.inFlightBytesMax) : 0;
+  checkFull(leaderCommit: LogIndex, nowMs: Millis): boolean {
+    if (leaderCommit !== this.leaderCommit.index) this.leaderCommit = { index: leaderCommit, sinceMs: nowMs };
+    const isDispensable = nowMs - this.leaderCommit.sinceMs < commitStallMs && nowMs - this.laggedAtMs < limitMemoryMs;
+    const bytesMax = isDispensable ? this.usualBytesMax : this.bytesMax;
+    const marginBytes = this.wasFull ? Math.min(bytesMax / 4, this.context.config.raft.inFlightBytesMax) : 0;
     this.wasFull = this.bytes > bytesMax - marginBytes;
     return this.wasFull;
   }
 
   /** The rate of new entries that this member asks for; `Infinity` if it keeps up. */
   limitBytesPerSecond(nowMs: Millis): number {
-    if (nowMs >= this.limitUntilMs) return Infinity;
-    const { bytesPerSecond } = this.rate;
-    const bytesPerSecondMin = unappliedBytesMax(this.context.config) / fillSecondsMax;
-    const factor = (bytesPerSecond * targetLagMs) / (1_000 * Math.max(1, this.bytes));
-    return Math.max(bytesPerSecondMin, bytesPerSecond * Math.min(rateFactorMax, Math.max(rateFactorMin, factor)));
+    const sinceLagMs = nowMs - this.laggedAtMs;
+    if (sinceLagMs >= limitMemoryMs) return Infinity;
+    const bytesPerSecondMin = this.usualBytesMax / fillSecondsMax;
+    const bytesPerSecond = Math.max(bytesPerSecondMin, this.rate.bytesPerSecond);
+    const steeredFactor = (bytesPerSecond * targetLagMs) / (1_000 * Math.max(1, this.bytes));
+    const factor = Math.min(rateFactorMax * 2 ** (sinceLagMs / doublingMs), Math.max(rateFactorMin, steeredFactor));
+    return Math.max(bytesPerSecondMin, bytesPerSecond * factor);
   }
 
   /** Called once per heartbeat. */
@@ -87,6 +104,7 @@ export class ApplyBacklog {
     else this.rate.record(wal.entryBytesBetween(earlierIndex, appliedIndex), nowMs - atMs);
     this.lastSample = { appliedIndex, atMs: nowMs };
     if (appliedIndex >= this.awaited.index) this.awaited = { index: commitIndex, sinceMs: nowMs };
-    else if (nowMs - this.awaited.sinceMs >= lagMsMin) this.limitUntilMs = nowMs + limitMemoryMs;
+    else if (nowMs - this.awaited.sinceMs >= lagMsMin && this.bytes > limitedShareMin * this.usualBytesMax)
+      this.laggedAtMs = nowMs;
   }
 }

@@ -20,7 +20,7 @@ export interface GcSample {
   readonly obstacle: GcObstacle | undefined;
 }
 
-/** The allowance for the excess is what the collector deletes in a second, within these bounds. */
+/** The allowance for the excess is what the collector deletes in a second, or in the time for which the reclaimer delays it, within these bounds. */
 const defaultAllowanceBytesMin = 16 * mebibyte;
 const allowanceBytesMax = 256 * mebibyte;
 /** The limit begins at this share of the allowance, where it is four times the collector's rate, so that it sets in gently. */
@@ -46,13 +46,15 @@ export class GcPacer {
   // The following fields describe one pass, which lasts until no garbage is left.
   /** The lowest debt that a compaction has left. */
   private lowestDebtBytes = Infinity;
-  /** A compaction has left more than that, so the collector does not keep up. */
+  /** The last compaction has left more than that, so the collector does not keep up. */
   private isBehind = false;
   /** Since then, the bytes written beyond the writers' share of the deletions. It is never negative. */
   private excessBytes = 0;
   /** It does not shrink during a pass, because the excess would then exceed it many times at once. */
   private allowanceBytes: number;
   private viewCount = 0;
+  /** How long the reclaimer has delayed the collector without a break. */
+  private delayedMs: Millis = 0;
 
   constructor(sample: GcSample, nowMs: Millis, allowanceBytesMin: number = defaultAllowanceBytesMin) {
     this.allowanceBytes = this.allowanceBytesMin = allowanceBytesMin;
@@ -90,12 +92,14 @@ export class GcPacer {
     const workedMs = last.hasGarbage && last.obstacle === undefined ? nowMs - lastMs : 0;
     if (deletedBytes > 0) this.rate.record(deletedBytes, workedMs);
     else if (sample.hasGarbage) this.rate.recordWait(workedMs);
+    this.delayedMs = last.hasGarbage && last.obstacle === 'reclaiming' ? this.delayedMs + nowMs - lastMs : 0;
     if (!sample.hasGarbage) return this.endPass();
     if (last.obstacle === 'view' && sample.obstacle !== 'view') this.onViewsClosed();
     if (this.isBehind && last.obstacle !== 'view') {
       const writtenBytes = sample.writtenBytes - last.writtenBytes;
       this.excessBytes = Math.max(0, this.excessBytes + writtenBytes - this.writerShare * deletedBytes);
-      this.allowanceBytes = Math.min(allowanceBytesMax, Math.max(this.allowanceBytes, this.rate.bytesPerSecond));
+      const earnedBytes = this.rate.bytesPerSecond * Math.max(1, this.delayedMs / 1_000);
+      this.allowanceBytes = Math.min(allowanceBytesMax, Math.max(this.allowanceBytes, earnedBytes));
     }
     if (sample.compactedBytes > last.compactedBytes || !last.hasGarbage) this.onCompaction(sample.obstacle);
   }
@@ -119,12 +123,13 @@ export class GcPacer {
   private onCompaction(obstacle: GcObstacle | undefined): void {
     // What accumulates during the first view of a pass counts as one large compaction.
     if (obstacle === 'view' && this.viewCount === 0) return;
-    this.isBehind ||= this.debtBytes > this.lowestDebtBytes;
+    this.isBehind = this.debtBytes > this.lowestDebtBytes;
+    if (!this.isBehind) this.excessBytes = 0;
     this.lowestDebtBytes = Math.min(this.lowestDebtBytes, this.debtBytes);
   }
 
   private onViewsClosed(): void {
-    if (this.viewCount++ === 0) this.lowestDebtBytes = Infinity;
+    if (this.viewCount++ === 0 && !this.isBehind) this.lowestDebtBytes = Infinity;
   }
 
   private endPass(): void {

@@ -3,6 +3,7 @@
 
 import type { Millis, NodeId } from '../../../base/env.js';
 import { mebibyte } from '../../../base/settings.js';
+import type { LogIndex } from '../../../raft/types.js';
 import type { ReplicaContext } from '../context.js';
 import type { GcObstacle } from '../store-writer.js';
 import { ApplyBacklog } from './apply-backlog.js';
@@ -98,10 +99,10 @@ export class Pacing {
   }
 
   /** Whether this member must ignore an AppendEntries, because its log is full of entries that it has not applied. */
-  refusesEntries(): boolean {
+  refusesEntries(leaderCommit: LogIndex): boolean {
     const { raft, env } = this.context;
-    if (raft.role === 'leader' || !this.backlog.checkFull()) return false;
     const nowMs = env.clock.nowMs();
+    if (raft.role === 'leader' || !this.backlog.checkFull(leaderCommit, nowMs)) return false;
     if (nowMs - this.lastLogFullEventMs >= logFullEventIntervalMs) {
       this.lastLogFullEventMs = nowMs;
       env.report({ kind: 'applyBacklogFull', unappliedBytes: this.backlog.bytes });

@@ -23,6 +23,10 @@ export type HoldCause = 'gc' | 'apply';
 
 /** Shorter waits would only make the entries smaller. */
 const waitMsMin: Millis = 4;
+/** A caller is quiet while it writes less than this, measured over a second. */
+const quietBytesPerSecond = 16_384;
+/** Quiet callers together may use this share of the limit without waiting. */
+const quietShare = 0.5;
 const eventIntervalMs: Millis = 600_000;
 
 export class WriteGate {
@@ -30,6 +34,9 @@ export class WriteGate {
   readonly heldMsByCause: Record<HoldCause, Millis> = { gc: 0, apply: 0 };
   private readonly context: WriteGateContext;
   private readonly throttles: Readonly<Record<HoldCause, Throttle>> = { gc: new Throttle(), apply: new Throttle() };
+  private readonly quietThrottle = new Throttle();
+  /** For each caller, the time until which its writes have used up the rate of a quiet caller. */
+  private readonly busyUntilMsByCaller = new WeakMap<object, Millis>();
   private readonly reportByPeer = new Map<NodeId, WriteLimitFrame & { readonly atMs: Millis }>();
   private hold: { readonly cause: HoldCause; readonly sinceMs: Millis; readonly timer: TimerHandle } | undefined;
   private lastEventMs: Millis = -Infinity;
@@ -52,9 +59,11 @@ export class WriteGate {
     // A follower repeats its limits once per heartbeat.
     const reportTtlMs = this.context.config.raft.electionTimeoutMsMax;
     for (const [peer, { atMs }] of this.reportByPeer) if (nowMs - atMs > reportTtlMs) this.reportByPeer.delete(peer);
-    const historyLimit = this.majorityLimit('historyBytesPerSecond', isResponding);
-    this.throttles.gc.setRate(Math.min(ownHistoryBytesPerSecond, historyLimit), nowMs);
-    this.throttles.apply.setRate(this.majorityLimit('logBytesPerSecond', isResponding), nowMs);
+    const historyLimit = Math.min(ownHistoryBytesPerSecond, this.majorityLimit('historyBytesPerSecond', isResponding));
+    const logLimit = this.majorityLimit('logBytesPerSecond', isResponding);
+    this.throttles.gc.setRate(historyLimit, nowMs);
+    this.throttles.apply.setRate(logLimit, nowMs);
+    this.quietThrottle.setRate(quietShare * Math.min(historyLimit, logLimit), nowMs);
     // The timer was set for the earlier rates.
     if (this.hold !== undefined) this.retry();
   }
@@ -71,14 +80,33 @@ export class WriteGate {
       this.beginHold(gcWaitMs >= applyWaitMs ? 'gc' : 'apply', Math.max(gcWaitMs, applyWaitMs), nowMs);
       return false;
     }
-    // The versions that a write makes are known only when it is applied. The pacer corrects this estimate.
-    gc.charge(sizeBytes + (versionOverheadBytes * (cost - sizeBytes)) / operationCost);
-    apply.charge(sizeBytes);
+    this.charge(sizeBytes, cost);
+    return true;
+  }
+
+  /**
+   * Called for each write that arrives during a limit. If its caller is quiet and `mayPass`, charges the write and
+   * returns true. It then need not wait until the rate has covered another caller's large write.
+   */
+  admitQuiet(caller: object, sizeBytes: number, cost: number, mayPass: boolean): boolean {
+    const nowMs = this.context.env.clock.nowMs();
+    const bytes = estimateVersionBytes(sizeBytes, cost);
+    const startMs = Math.max(nowMs, this.busyUntilMsByCaller.get(caller) ?? 0);
+    const busyUntilMs = Math.min(startMs + (1_000 * bytes) / quietBytesPerSecond, nowMs + 2_000);
+    this.busyUntilMsByCaller.set(caller, busyUntilMs);
+    if (!mayPass || busyUntilMs > nowMs + 1_000 || this.quietThrottle.waitMs(nowMs) > 0) return false;
+    this.quietThrottle.charge(bytes);
+    this.charge(sizeBytes, cost);
     return true;
   }
 
   halt(): void {
     this.endHold();
+  }
+
+  private charge(sizeBytes: number, cost: number): void {
+    this.throttles.gc.charge(estimateVersionBytes(sizeBytes, cost));
+    this.throttles.apply.charge(sizeBytes);
   }
 
   private majorityLimit(
@@ -112,4 +140,9 @@ export class WriteGate {
     this.heldMsByCause[this.hold.cause] += clock.nowMs() - this.hold.sinceMs;
     this.hold = undefined;
   }
+}
+
+/** The versions that a write makes are known only when it is applied. The pacer corrects this estimate. */
+function estimateVersionBytes(sizeBytes: number, cost: number): number {
+  return sizeBytes + (versionOverheadBytes * (cost - sizeBytes)) / operationCost;
 }
