@@ -35,7 +35,7 @@ const fillSecondsMax = 1_024;
 const rateMemoryMs: Millis = 2_000;
 /** A leader whose commit index has stood still this long is idle, or needs this follower to commit. */
 const commitStallMs: Millis = 300;
-/** This covers the log that a leader keeps for a follower beyond the usual bound (log-retention.ts). */
+/** This covers the log that a leader keeps for a follower beyond the usual bound (server/resources/log-retention.ts). */
 const neededFactor = 3;
 
 export class ApplyBacklog {
