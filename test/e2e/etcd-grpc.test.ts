@@ -12,6 +12,7 @@ import { connect as connectTcp, Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, test, vi } from 'vitest';
 import { etcdErrors } from '../../src/gateway/etcd/errors.js';
+import { isRefusal } from '../../src/gateway/etcd/errors.js';
 import { encodeFrame, framePrefix } from '../../src/gateway/etcd/grpc/framing.js';
 import { GrpcServer, type grpcLimits } from '../../src/gateway/etcd/grpc/server.js';
 import {
@@ -57,8 +58,9 @@ interface Script {
 
 async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, transport = {} }: Script = {}) {
   const calls: EtcdCall[] = [];
+  const countCall = vi.fn<EtcdServer['countCall']>();
   const server = {
-    countCall: () => undefined,
+    countCall,
     serveUnary: (_name: string, _request: unknown, call: EtcdCall) => (calls.push(call), unary(call)),
     serveStream: (_name: string, _requests: unknown, call: EtcdCall, out: ResponseStream<unknown>) => (
       calls.push(call),
@@ -81,7 +83,7 @@ async function serve({ unary = () => Promise.resolve({}), stream, limits = {}, t
     cleanups.push(() => session.destroy());
     return session;
   };
-  return { calls, events, dial, grpc, sockets, port: node.port };
+  return { calls, countCall, events, dial, grpc, sockets, port: node.port };
 }
 
 /** A client that sends raw bytes. `received` describes the frames that have arrived. */
@@ -141,6 +143,17 @@ test('a malformed call gets its status without being dispatched, and the connect
   expect(calls).toEqual([]);
   expect(await call(session, request, { token: 'secret', hasleader: 'true' })).toBe('0');
   expect(calls).toMatchObject([{ token: 'secret', requiresLeader: true }]);
+});
+
+test('a call that is too large or malformed is counted once, and a dispatched one is left to the server', async () => {
+  const { dial, countCall } = await serve({ unary: () => Promise.reject(new Error('failed')) });
+  const session = dial();
+  const undecodable = Buffer.from([0, 0, 0, 0, 1, 0x0a]);
+  for (const body of [Buffer.from([0, 0x7f, 0, 0, 0]), undecodable, request]) await call(session, body);
+  expect(countCall.mock.calls.map(([name, , failure]) => [name, isRefusal(failure)])).toEqual([
+    ['KV.Put', true],
+    ['KV.Put', false],
+  ]);
 });
 
 test('a request that is not gRPC does not get the trailers of a successful call', async () => {

@@ -184,6 +184,12 @@ test.for([
   await stop();
 });
 
+test('a loop of writes that the etcd API cannot parse', async () => {
+  const stop = repeat(() => post('s6', '/v3/kv/put', { key: 5 }));
+  await expectTop(/^ {2}127\.0\.0\.1 +\S+ +[1-9]\S* +0 B +0 +0 /m, ' --user anonymous');
+  await stop();
+});
+
 test('a watch leak, of which status and doctor warn', async () => {
   const kv = await connect({
     endpoints: [follower],

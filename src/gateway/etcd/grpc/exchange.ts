@@ -66,6 +66,8 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
   private arrivalTimer: NodeJS.Timeout | undefined;
   private requestCount = 0;
   private drainWaiters: (() => void)[] | undefined;
+  /** From then on, the server counts the call in the usage. */
+  private isDispatched = false;
   private isHandlerRunning = false;
   private hasSentHeaders = false;
   private isMidMessage = false;
@@ -111,6 +113,7 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
   end(status: EtcdError | 'ok'): void {
     const { stream } = this;
     if (!stream.hasEnded) {
+      if (!this.isDispatched && status !== 'ok') this.countRejection(status);
       if (this.isMidMessage) this.endWithinMessage(status);
       else if (status !== 'ok' && !this.hasSentHeaders) rejectStream(stream, status);
       else {
@@ -160,6 +163,11 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
     if (!this.isHandlerRunning) this.finish();
   }
 
+  private countRejection(failure: EtcdError): void {
+    const { principal, connection, connectionSlots } = this.call;
+    this.server.countCall(this.name, { principal: connectionSlots?.lastPrincipal ?? principal, connection }, failure);
+  }
+
   private reserveRequest(bytes: number): void {
     if (bytes <= uncountedRequestBytesMax) return;
     const { owner } = this;
@@ -186,11 +194,9 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
     let status: EtcdError | 'ok' = 'ok';
     this.isHandlerRunning = true;
     try {
-      const result = await this.server.serveUnary(
-        this.name,
-        decodeMessage(methods[this.name].request, bytes),
-        this.call,
-      );
+      const request = decodeMessage(methods[this.name].request, bytes);
+      this.isDispatched = true;
+      const result = await this.server.serveUnary(this.name, request, this.call);
       if (result instanceof ChunkedResponse) await this.sendChunkedResponse(result);
       else if (this.call.reservedMemoryBytes >= largeResponseBytes) await this.sendLarge(result);
       else if (this.call.reservedMemoryBytes >= sharedEncodingBytesMin) this.sendShared(result);
@@ -208,6 +214,7 @@ export class GrpcExchange implements ResponseStream<Response>, StreamListener {
 
   private async serveStream(requests: RequestQueue<Request>): Promise<void> {
     let status: EtcdError | 'ok' = 'ok';
+    this.isDispatched = true;
     this.isHandlerRunning = true;
     try {
       await this.server.serveStream(this.name, requests, this.call, this);

@@ -66,16 +66,16 @@ export class JsonGateway {
   }
 
   async handle(request: ApiRequest): Promise<ApiResponse> {
+    const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
+    // The caller is known once the call has been authenticated.
+    const caller: { call?: EtcdCall } = {};
+    const certified = toPrincipal(request.identity);
     try {
       // Browsers send Origin with every POST. Without this check, any web page could write to a local node.
       if (request.headers['origin'] !== undefined) throw originRejectedError;
       if (request.path === '/version') return serveVersion(request);
-      const name = methodsByPath.get(request.path.replace(/^\/v3(beta|alpha)?\//, ''));
       if (name === undefined) throw notFoundError;
       if (request.method !== 'POST') throw wrongMethodError;
-      // The caller is known once the call has been authenticated.
-      const caller: { call?: EtcdCall } = {};
-      const certified = toPrincipal(request.identity);
       const principalOf = (): EtcdCall['principal'] => caller.call?.principal ?? certified;
       request.admit(
         () => this.backend.classifyClient(principalOf()),
@@ -89,7 +89,10 @@ export class JsonGateway {
         ? this.serveUnary(name, messages, call)
         : this.serveStream(name, messages, call, this.chooseHeartbeat(request)));
     } catch (error) {
-      const { code, message } = toEtcdError(error);
+      const failure = toEtcdError(error);
+      if (caller.call === undefined)
+        this.server.countCall(name, { principal: certified, connection: request.remote }, failure);
+      const { code, message } = failure;
       // Older clients read `error`, newer ones `message` (patroni#3525).
       return jsonResponse(toHttpStatus(code), { error: message, code, message });
     }
