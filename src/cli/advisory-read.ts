@@ -51,3 +51,18 @@ export async function tryAdvisoryRead<T>(
     controller.abort();
   }
 }
+
+/**
+ * Starts a read beside the command's own requests, so that it also completes on a slow link. The returned function is
+ * `tryAdvisoryRead` for its result: the second begins with that call. Without the call, the read ends with its client.
+ */
+export function startAdvisoryRead<T>(
+  client: Pick<Kvorum, 'access' | 'clock'>,
+  description: Pick<AdvisoryRead<T>, 'subject' | 'advice'>,
+  read: (signal: AbortSignal) => Promise<T>,
+): () => Promise<T | undefined> {
+  const controller = new AbortController();
+  const result = read(controller.signal);
+  result.catch(() => undefined);
+  return () => tryAdvisoryRead(client, { ...description, read: () => result }).finally(() => controller.abort());
+}

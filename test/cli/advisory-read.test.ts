@@ -1,7 +1,7 @@
 // Reads that only improve a command's message.
 
 import { beforeEach, expect, test, vi, type MockInstance } from 'vitest';
-import { tryAdvisoryRead, type AdvisoryRead } from '../../src/cli/advisory-read.js';
+import { startAdvisoryRead, tryAdvisoryRead, type AdvisoryRead } from '../../src/cli/advisory-read.js';
 import { testCluster } from '../../src/sim/index.js';
 
 let write: MockInstance<typeof process.stderr.write>;
@@ -26,6 +26,24 @@ test('a read that fails or hangs is skipped within a second, with a message', as
     expect.stringMatching(/^skipped the check \(bad\\.+\)$/),
     'skipped the check (it took more than 1000 ms); look yourself',
   ]);
+});
+
+test('a read that was started early may last until a second after its result is needed', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const start = (durationMs: number) =>
+    startAdvisoryRead(kv, { subject }, (signal) => kv.clock.sleep(durationMs, { signal }).then(() => 'read'));
+  const reads = [
+    start(5_500),
+    start(60_000),
+    startAdvisoryRead(kv, { subject }, () => Promise.reject(new Error('bad'))),
+  ];
+  await cluster.advance(5_000);
+  expect(messages()).toEqual([]);
+  const startMs = kv.clock.nowMs();
+  expect(await Promise.all(reads.map((tryResult) => tryResult()))).toEqual(['read', undefined, undefined]);
+  expect(kv.clock.nowMs() - startMs).toBeCloseTo(1_000, -1);
+  expect(messages()).toEqual(['skipped the check (bad)', 'skipped the check (it took more than 1000 ms)']);
 });
 
 test('a read is sent only if the caller has its rights', async () => {

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { connect, type KvorumClient } from '../../src/client/index.js';
 import { log } from '../../src/kit/index.js';
+import { until } from '../waiting.js';
 import { cleanUpAll, runCommand, startSingleNode, type CommandResult, type TestCluster } from './processes.js';
 import { repeatIfSkipped } from './skipped-checks.js';
 
@@ -94,6 +95,20 @@ test('revert reports the keys that a mistaken TTL has removed, and restores them
   expect(restored.stderr).toContain('history cannot tell an expiry from a delete');
 });
 
+test('a plan warns of keys that changed within the inexact second around its time', async () => {
+  const { revision } = await kv.put('close/1', 'old');
+  let stderr = '';
+  // The delete is in doubt unless it is the write that the cluster stamps.
+  await until(async () => {
+    await kv.put('close/2', 'old');
+    const time = new Date().toISOString();
+    await kv.delete('close/2');
+    ({ stderr } = await kvorum(`revert --prefix close/ --from ${time}`));
+    return stderr.includes('so close to the time of --from');
+  }, 'a warning');
+  expect(Number(/to include them, use --from (\d+)/.exec(stderr)?.[1])).toBeGreaterThanOrEqual(revision - 1);
+});
+
 test('a plan shows the times of its bounds in the local zone', async () => {
   const { revision } = await kv.put('zone/1', 'v');
   const args = ['revert', '--prefix', 'zone/', '--from', String(revision), '--to', '2999-01-31T12:00:00Z'];
@@ -123,8 +138,8 @@ test('revert warns of each prefix that has no keys, but not of one that the peri
   const { revision } = await kv.put('emptied/1', 'v');
   await kv.delete('emptied/1');
   await kv.put('filled/1', 'v');
-  const { code, stderr } = await kvorum(
-    `revert --prefix emptied/ --prefix filled/ --prefix fileld/ --from ${revision}`,
+  const { code, stderr } = await repeatIfSkipped(() =>
+    kvorum(`revert --prefix emptied/ --prefix filled/ --prefix fileld/ --from ${revision}`),
   );
   expect([code, stderr.match(/\S+ has no keys/g)]).toEqual([0, ['fileld/ has no keys']]);
 });

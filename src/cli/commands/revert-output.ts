@@ -103,7 +103,7 @@ export async function printResult(
   for (const line of alignColumns(rows, [0])) await writeLine(line);
   if (result.revertCommand === undefined) return;
   await writeLine(`To take this revert back, start with:\n  ${result.revertCommand}`);
-  await writeLine('That period covers only this run.');
+  await writeLine('That period covers only this run, and not the writes of an earlier one that was interrupted.');
 }
 
 function shownGroups(tally: Tally): Group[] {

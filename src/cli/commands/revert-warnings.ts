@@ -2,36 +2,60 @@
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { escapeKey } from '../../base/escapes.js';
+import type { KvorumClient } from '../../client/index.js';
 import type { Period } from '../../revert/decision.js';
 import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
 import type { Tally } from '../../revert/revert.js';
-import type { RevertStore } from '../../revert/store.js';
+import { RevertStore } from '../../revert/store.js';
+import { startAdvisoryRead } from '../advisory-read.js';
 import type { Moment } from '../terminal/moment.js';
 import { printMessage } from '../terminal/output.js';
-import { warnOfInexactTime } from './inexact-time.js';
+import { startInexactTimeCheck } from './inexact-time.js';
 
 interface GivenPeriod {
   readonly prefix: readonly ByteString[];
   readonly from: Moment;
   readonly to?: Moment;
-  readonly timeout: number;
 }
 
-export async function warnOfMistakes(store: RevertStore, given: GivenPeriod, { from, to }: Period): Promise<void> {
+/** Starts the checks of the arguments, and returns the function that prints their warnings. */
+export function startArgumentChecks(client: KvorumClient, given: GivenPeriod, period: Period): () => Promise<void> {
+  const { from, to } = period;
   const spans = spansOfPrefixes(given.prefix);
-  const timeoutMs = given.timeout;
-  await warnOfInexactTime(store.client, spans, { option: '--from', moment: given.from, revision: from, timeoutMs });
-  if (from === to) return printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
-  await warnOfInexactTime(store.client, spans, { option: '--to', moment: given.to, revision: to, timeoutMs });
-  if (from === 0 && given.from instanceof Date)
-    printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
-  // Beside a correct prefix, a mistyped one would not show in the plan.
-  for (const prefix of new Set(given.prefix)) {
-    const ownSpans = spansOfPrefixes([prefix]);
-    if (ownSpans.length === 0 || (await hasKeys(store, ownSpans, { from, to }))) continue;
-    const name = escapeKey(fromByteString(prefix));
-    printMessage(`warning: --prefix ${name} has no keys at revision ${from} or ${to}; check its spelling`);
+  const checks = [startInexactTimeCheck(client, spans, { option: '--from', moment: given.from, revision: from })];
+  if (from < to) {
+    checks.push(
+      startInexactTimeCheck(client, spans, { option: '--to', moment: given.to, revision: to }),
+      startPrefixCheck(client, given.prefix, period),
+    );
   }
+  return async () => {
+    if (from === to) printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
+    else if (from === 0 && given.from instanceof Date)
+      printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
+    await Promise.all(checks.map((warn) => warn()));
+  };
+}
+
+/** Beside a correct prefix, a mistyped one would not show in the plan. */
+function startPrefixCheck(client: KvorumClient, prefixes: readonly ByteString[], period: Period): () => Promise<void> {
+  const tryUnused = startAdvisoryRead(client, { subject: 'the check for mistyped prefixes' }, async (signal) => {
+    const store = new RevertStore(client, signal);
+    const unused: ByteString[] = [];
+    for (const prefix of new Set(prefixes)) {
+      const spans = spansOfPrefixes([prefix]);
+      if (spans.length > 0 && !(await hasKeys(store, spans, period))) unused.push(prefix);
+    }
+    return unused;
+  });
+  return async () => {
+    for (const prefix of (await tryUnused()) ?? []) {
+      const name = escapeKey(fromByteString(prefix));
+      printMessage(
+        `warning: --prefix ${name} has no keys at revision ${period.from} or ${period.to}; check its spelling`,
+      );
+    }
+  };
 }
 
 export function warnOfExpiredKeys({ expired }: Tally): void {

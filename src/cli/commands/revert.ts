@@ -23,10 +23,10 @@ import { failOnStdoutWriteError, printMessage } from '../terminal/output.js';
 import { Progress, progressBar } from '../terminal/progress.js';
 import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
 import {
+  startArgumentChecks,
   warnOfEarlierRun,
   warnOfEndedTtls,
   warnOfExpiredKeys,
-  warnOfMistakes,
   warnOfOtherWrites,
 } from './revert-warnings.js';
 
@@ -131,19 +131,16 @@ async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefine
   if (latest > planRevision)
     throw new UsageError(`revision ${latest} is in the future: the cluster is at revision ${planRevision}`);
   if (from > period.to) throw new UsageError(`--from (revision ${from}) is after --to (revision ${period.to})`);
-  const times = await readTimes(run, period);
-  await warnOfMistakes(store, flags, period);
+  const warnOfArguments = startArgumentChecks(store.client, flags, period);
+  const { clusterId } = await store.client.status({ signal: store.signal });
   const tally = new Tally();
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
-  try {
-    const { clusterId } = await store.client.status({ signal: store.signal });
-    const kit = await prepareRevert(store, { ...run.rules, spans, period, planRevision, storage, tally });
-    const command = formatApplyCommand(run, period, tally);
-    const summary = { clusterId, endpoints: flags.endpoints, ...period, ...times, kit, command };
-    return { summary, tally, planRevision };
-  } finally {
-    progress?.end();
-  }
+  const options = { ...run.rules, spans, period, planRevision, storage, tally };
+  const kit = await prepareRevert(store, options).finally(() => progress?.end());
+  const [times] = await Promise.all([readTimes(run, period), warnOfArguments()]);
+  const command = formatApplyCommand(run, period, tally);
+  const summary = { clusterId, endpoints: flags.endpoints, ...period, ...times, kit, command };
+  return { summary, tally, planRevision };
 }
 
 async function readTimes(

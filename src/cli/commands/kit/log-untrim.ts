@@ -19,7 +19,7 @@ import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../../terminal/output.js';
-import { warnOfInexactTime } from '../inexact-time.js';
+import { startInexactTimeCheck } from '../inexact-time.js';
 import { formatCount, readSettings, warnIfDue } from './log-retention.js';
 import { parsePrefix, writeRow } from './shared.js';
 
@@ -75,13 +75,13 @@ async function restoreDeleted(
   try {
     const from = await findRevision(client, flags.from);
     const spans = spansOfPrefixes([keys.eventsPrefix, keys.streamsPrefix].map((one) => toByteString(Buffer.from(one))));
-    const bound = { option: '--from', moment: flags.from, revision: from, timeoutMs: flags.timeout } as const;
-    await warnOfInexactTime(client, spans, { ...bound, deletesOnly: true });
+    const bound = { option: '--from', moment: flags.from, revision: from, deletesOnly: true } as const;
+    const warnOfInexactTime = startInexactTimeCheck(client, spans, bound);
     const words = ['kvorum', 'log', 'untrim', ...connection, '--from', String(from)];
     const rerun = [...words, ...(prefix.startsWith('-') ? ['--'] : []), prefix].map(quoteForShell).join(' ');
     // A duration would mean a later revision in a rerun.
     if (flags.from instanceof Date) printMessage(`if this stops, complete it while the history lasts with: ${rerun}`);
-    return await untrim(client, keys, { from, storage, partialStreams, onReused });
+    return await untrim(client, keys, { from, storage, partialStreams, onPlanned: warnOfInexactTime, onReused });
   } catch (error) {
     for (const stream of partialStreams) {
       const discard = formatDiscardCommand(prefix, stream, connection);
