@@ -1,6 +1,7 @@
 // The last step of the build. Deletes the declaration files that no entry point of the package imports (more
 // than half of them), and the empty JavaScript files of type-only modules. It also removes the private members from the other
-// declarations, because they would make a class of one installed version incompatible with that of another.
+// declarations, and makes the members under the package's own symbols optional. Both would make a class of one installed
+// version incompatible with that of another.
 
 import { readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -29,9 +30,10 @@ for (const file of files) if (file.endsWith('.d.ts') && !needed.has(file)) rmSyn
 const privateMemberPattern = /^ +(?:#private|private (?!constructor)[^;\n]*);\n/gm;
 /** The doc comment of a removed member would otherwise describe the next one. */
 const documentedPattern = new RegExp(String.raw`^ +/\*\*(?:(?!\*/)[^])*\*/\n(?=${privateMemberPattern.source})`, 'gm');
+const ownSymbolMethodPattern = /^ +\[\w+\](?=\()/gm;
 for (const file of needed) {
-  const text = readFileSync(file, 'utf8');
-  writeFileSync(file, text.replace(documentedPattern, '').replace(privateMemberPattern, ''));
+  const text = readFileSync(file, 'utf8').replace(documentedPattern, '').replace(privateMemberPattern, '');
+  writeFileSync(file, text.replace(ownSymbolMethodPattern, '$&?'));
 }
 
 const code = files.filter((file) => file.endsWith('.js'));
