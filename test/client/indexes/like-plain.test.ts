@@ -265,6 +265,17 @@ describe('the writes of one id', () => {
       expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none', details: { key: 'users/1' } });
   });
 
+  // The seed decides whether the responses arrive together, and then each duplicate sends two further reads at once.
+  test.for([1, 2, 3, 4])('stay below the limit of pending requests if they are duplicates, seed %i', async (seed) => {
+    await using cluster = await testCluster({ nodes: 1, seed });
+    const kv = cluster.client({ limits: { requestsMax: 100 } });
+    const users = indexedUsers(kv);
+    await users.put('holder', { email: 'taken' });
+    await kv.clock.sleep(500);
+    const errors = await Promise.all(upTo(99).map(() => errorOf(users.put('1', { email: 'taken' }))));
+    expect(new Set(errors.map(({ code }) => code))).toEqual(new Set(['CONFLICT']));
+  });
+
   test('stop waiting at a timeout, an abort, the limit of the queue and close', async () => {
     await using cluster = await testCluster({ roundTripMs: 100 });
     const kv = cluster.client({ limits: { requestsMax: 100 } });

@@ -16,10 +16,17 @@ export interface DryRun<Outcome = unknown> {
 /** Once dry runs were wasted, each write that changes nothing allows this many more. */
 const dryRunsPerUnchangedWrite = 4;
 
+/** The dry runs in progress in all queues of a client. */
+export interface DryRunCount {
+  count: number;
+  readonly countMax: number;
+}
+
 export class WriteQueue {
   readonly waiters = new KeyWaiters<DryRun | undefined>();
   /** The write that has the turn, while it waits for the running changes of the TTL. */
   readonly ttlWaiters = new KeyWaiters<undefined>();
+  readonly #dryRuns: DryRunCount;
   #isTurnTaken = false;
   #ttlChangeCount = 0;
   #ttlChange: TtlChange | undefined;
@@ -29,6 +36,10 @@ export class WriteQueue {
   #unchangedCount = 0;
   #wasCommitRefused = false;
   #hasWastedDryRuns = false;
+
+  constructor(dryRuns: DryRunCount) {
+    this.#dryRuns = dryRuns;
+  }
 
   get isIdle(): boolean {
     return !this.#isTurnTaken && this.#ttlChangeCount === 0;
@@ -70,7 +81,7 @@ export class WriteQueue {
     const outcome = this.#start(own);
     let allowed = this.#hasWastedDryRuns ? dryRunsPerUnchangedWrite * this.#unchangedCount : Infinity;
     for (const dryRun of this.waiters.details()) {
-      if (allowed-- === 0) break;
+      if (allowed-- === 0 || this.#dryRuns.count >= this.#dryRuns.countMax) break;
       if (dryRun !== undefined) void this.#start(dryRun);
     }
     return outcome;
@@ -93,7 +104,9 @@ export class WriteQueue {
   }
 
   #start<Outcome>(dryRun: DryRun<Outcome>): Promise<Outcome | undefined> {
-    dryRun.latest = { round: this.#round, outcome: dryRun.start(this.#wasCommitRefused) };
-    return dryRun.latest.outcome;
+    this.#dryRuns.count++;
+    const outcome = dryRun.start(this.#wasCommitRefused).finally(() => this.#dryRuns.count--);
+    dryRun.latest = { round: this.#round, outcome };
+    return outcome;
   }
 }

@@ -10,7 +10,7 @@ import { refusalError } from '../../engine/failures.js';
 import { waitForTurn, type KeyWaiters } from '../../key-waiters.js';
 import type { CallOptions } from '../../options.js';
 import { timeLeftMs } from '../../wait-scope.js';
-import { WriteQueue, type DryRun, type TtlChange } from './write-queue.js';
+import { WriteQueue, type DryRun, type DryRunCount, type TtlChange } from './write-queue.js';
 
 export interface QueuedWrite extends CallOptions {
   /** Names the call in errors. */
@@ -33,6 +33,9 @@ export interface WriteSteps<T> {
   readonly dryRun?: DryRun;
 }
 
+/** A dry run can have several requests pending, and must not cause other calls to be refused at `requestsMax`. */
+const dryRunShare = 1 / 4;
+
 const waitActivity = 'the write waited for earlier ones of the record';
 
 export class WriteQueues {
@@ -40,11 +43,13 @@ export class WriteQueues {
   readonly #defaultTimeoutMs: number;
   /** Only keys with a running write have a queue. */
   readonly #queuesByKey = new Map<ByteString, WriteQueue>();
+  readonly #dryRuns: DryRunCount;
   #waiterCount = 0;
 
   constructor(engine: ClientEngine, defaultTimeoutMs: number) {
     this.#engine = engine;
     this.#defaultTimeoutMs = defaultTimeoutMs;
+    this.#dryRuns = { count: 0, countMax: engine.limits.requestsMax * dryRunShare };
   }
 
   /** Sends the write when the earlier ones of the key have ended or, if they only change its TTL, have begun. */
@@ -53,7 +58,7 @@ export class WriteQueues {
     const engine = this.#engine;
     const timeoutMs = check.checkTimeout(write.timeoutMs, this.#defaultTimeoutMs);
     const limits = { timeoutMs, deadlineMs: engine.nowMs() + timeoutMs, signal: check.checkSignal(write.signal) };
-    const queue = this.#queuesByKey.get(key) ?? new WriteQueue();
+    const queue = this.#queuesByKey.get(key) ?? new WriteQueue(this.#dryRuns);
     this.#queuesByKey.set(key, queue);
     let hasWaited = false;
     const explainTimeout = (): KvorumError | undefined => engine.findOutageError(timeoutMs);
