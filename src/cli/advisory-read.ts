@@ -3,7 +3,7 @@
 
 import { escapeControls } from '../base/escapes.js';
 import { hasReadRights, type ReadRights } from '../client/access/read-rights.js';
-import type { Kvorum } from '../client/index.js';
+import { KvorumError, type Kvorum } from '../client/index.js';
 import { printMessage } from './terminal/output.js';
 
 const advisoryReadMsMax = 1_000;
@@ -32,7 +32,7 @@ export async function tryAdvisoryRead<T>(
   const { signal } = controller;
   const deadlineMs = clock.nowMs() + timeoutMs;
   const readIfAllowed = async (): Promise<T | undefined> => {
-    if (needs === undefined || (await hasReadRights(access, needs, { signal, timeoutMs })))
+    if (needs === undefined || (await hasReadRights(access, needs, { signal, timeoutMs }).catch(asMissingRights)))
       return read({ signal, timeoutMs: Math.max(1, Math.ceil(deadlineMs - clock.nowMs())) });
     if (isQuietWithoutRights) return undefined;
     throw new Error(needs === 'root' ? 'it needs the role root' : 'it needs the right to read more keys');
@@ -65,4 +65,10 @@ export function startAdvisoryRead<T>(
   const result = read(controller.signal);
   result.catch(() => undefined);
   return () => tryAdvisoryRead(client, { ...description, read: () => result }).finally(() => controller.abort());
+}
+
+/** A caller that is no user may not even ask for its rights. */
+function asMissingRights(error: unknown): false {
+  if (KvorumError.is(error, 'DENIED')) return false;
+  throw error;
 }

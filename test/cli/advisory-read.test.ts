@@ -60,6 +60,8 @@ test('a read is sent only if the caller has its rights', async () => {
   expect(await tryAdvisoryRead(root, { ...check, needs: 'root' })).toBe('read');
   expect(await tryAdvisoryRead(cron, { ...check, needs: [{ prefix: 'jobs/a/' }] })).toBe('read');
   expect(await tryAdvisoryRead(cron, { ...check, needs: 'root', isQuietWithoutRights: true })).toBeUndefined();
+  const anonymous = cluster.client();
+  expect(await tryAdvisoryRead(anonymous, { ...check, needs: 'root', isQuietWithoutRights: true })).toBeUndefined();
   expect(messages()).toEqual([]);
   expect(await tryAdvisoryRead(cron, { ...check, needs: [{ key: 'jobs/a' }, { prefix: 'j' }] })).toBeUndefined();
   expect(messages()).toEqual(['skipped the check (it needs the right to read more keys)']);
