@@ -1,12 +1,13 @@
 // One planted bug of examples/chaos, from the command line to the kept data. The release tier has the other bugs and
-// seeds, at the default duration.
+// seeds, at the default duration. Also tests the shutdown of the example's service.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { plantedBugs, programs, runPrograms } from '../chaos/planted-bugs.js';
 import { freePorts } from '../ports.js';
-import { cleanUpAll } from './processes.js';
+import { cleanUpAll, startProgram, startSingleNode, untilPrints } from './processes.js';
 
 afterEach(cleanUpAll);
 
@@ -30,4 +31,15 @@ test('the default faults find a watch that resumes without its revision, and the
   expect(history).not.toMatch(/<td>(chaos|kvorum)\//);
   const cluster = readFileSync(join(directory, 'out', 'data', 'cluster.json'), 'utf8');
   for (const port of ports) expect(cluster).toContain(`127.0.0.1:${port}`);
+});
+
+test('the service exits cleanly if it is stopped between two attempts', async () => {
+  const { client, environment } = await startSingleNode();
+  // Every attempt to watch now fails at once, so the service is nearly always in the pause before the next.
+  await client.put('position', 'no number');
+  const path = fileURLToPath(new URL('../../examples/chaos/service.js', import.meta.url));
+  const service = startProgram(process.execPath, [path], { environment });
+  await untilPrints(service, /retrying after INVALID_ARGUMENT/);
+  service.child.kill('SIGTERM');
+  expect(await service.result).toMatchObject({ code: 0, stderr: '' });
 });
