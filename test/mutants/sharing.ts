@@ -13,7 +13,7 @@ export const sharingMutants: readonly Mutant[] = [
     edits: [
       {
         file: proposals,
-        find: 'caller.principal.name, caller, cost, isLeaseOperation(operation.kind)',
+        find: 'caller.principal.name, caller, cost, goesFirst',
         replace: "'', undefined, cost, false",
       },
     ],
