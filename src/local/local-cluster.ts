@@ -10,6 +10,7 @@ import { createInterface } from 'node:readline';
 import { hasSignals } from '../base/platform.js';
 import { nodeEnvironment } from './node-environment.js';
 import { cliScriptPath } from './paths.js';
+import { isWatchMessage } from './watch-messages.js';
 
 export interface LocalNode {
   readonly id: string;
@@ -177,8 +178,7 @@ export class LocalCluster {
     this.runningById.set(nodeId, entry);
     if (child.stderr !== null) this.readLines(nodeId, child.stderr, lastLogLines);
     child.on('message', (message) => {
-      // Under `node --watch`, a child also reports the modules that it loads.
-      if (!Object.keys(message).some((name) => name.startsWith('watch:'))) this.options.onMessage?.(nodeId, message);
+      if (!isWatchMessage(message)) this.options.onMessage?.(nodeId, message);
     });
     this.options.onStart?.(nodeId);
   }

@@ -22,6 +22,7 @@ import type { NodeEventKind } from '../../server/events.js';
 import { usesProcessGroups, LocalCluster, type LocalCertificates } from '../../local/local-cluster.js';
 import { parseLogRecord } from '../../local/log-lines.js';
 import { cliScriptPath } from '../../local/paths.js';
+import { isWatchMessage } from '../../local/watch-messages.js';
 import type { ChaosScenario } from '../scenario.js';
 import { MemberChurn, removeData } from './member-churn.js';
 import { ClusterRestore } from './cluster-restore.js';
@@ -325,7 +326,9 @@ export function launchLoad(onReport: (report: LoadReport) => void): LoadProcess 
       if (child.pid === undefined) end(false, error.message);
     });
   });
-  child.on('message', (message) => onReport(message as LoadReport));
+  child.on('message', (message) => {
+    if (!isWatchMessage(message)) onReport(message as LoadReport);
+  });
   return {
     send: (command) => {
       if (child.connected) child.send(command, () => undefined);
