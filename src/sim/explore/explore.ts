@@ -7,6 +7,7 @@ import { checkExploreOptions, requireFunction } from './options.js';
 import { replay } from './search/replay.js';
 import { Runner } from './search/runner.js';
 import { search } from './search/search.js';
+import { withFittingDateClass } from './search/stored-date.js';
 import type { ExploreOptions, ExploreResult, Scenario } from './types.js';
 
 /**
@@ -37,7 +38,9 @@ export async function explore(scenario: Scenario, options: ExploreOptions = {}):
   if (currentHost() !== undefined) throw invalidArgumentError('explore cannot be called inside a scenario');
   const runner = new Runner(scenario, settings);
   const result = await withVirtualGlobals(() =>
-    settings.replay === undefined ? search(runner, settings) : replay(runner, settings.replay),
+    withFittingDateClass(runner, () =>
+      settings.replay === undefined ? search(runner, settings) : replay(runner, settings.replay),
+    ),
   );
   settings.log(result.summary);
   return result;

@@ -118,7 +118,8 @@ export interface ServiceOptions {
 
 /**
  * Runs `request` in one instance of a service, as a load balancer would: the instances take turns, and a request that
- * fails is retried. Each attempt takes 100 ms to arrive.
+ * fails is retried. Each attempt takes 100 ms to arrive. A request that calls `process.exit(0)` in every instance, and
+ * again in a new one, resolves with `undefined`.
  */
 export type ServiceCaller<Service> = <Result>(
   request: (service: Service) => Result | PromiseLike<Result>,

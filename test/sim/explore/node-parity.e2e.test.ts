@@ -125,6 +125,20 @@ test.each(Object.entries(programs))('a scenario does not change %s', async (_nam
   expect(inside).toEqual(outside);
 });
 
+const temporal = Reflect.get(globalThis, 'Temporal') as
+  { Now: Record<string, (timeZone: string) => { toString(): string }> } | undefined;
+
+test.runIf(temporal !== undefined)('Temporal.Now agrees with Date', async () => {
+  await runOnce(() => {
+    const [day = '', time = ''] = new Date().toISOString().slice(0, 19).split('T');
+    const read = (name: string) => temporal?.Now[name]?.('UTC').toString();
+    for (const name of ['instant', 'zonedDateTimeISO', 'plainDateTimeISO'])
+      expect(read(name)).toContain(`${day}T${time}`);
+    expect(read('plainDateISO')).toBe(day);
+    expect(read('plainTimeISO')).toContain(time);
+  });
+});
+
 test('a context that one instance enters does not reach another', async () => {
   await runOnce(async (world) => {
     world.service('first', () => storage.enterWith('first'));

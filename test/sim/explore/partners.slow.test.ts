@@ -109,3 +109,20 @@ test('bad arguments are rejected', async () => {
     expect(() => world.partner('bank', {})).toThrow('the name bank is taken');
   });
 });
+
+test('a partner gets the arguments as they were at the call', async () => {
+  await search(async (world) => {
+    const received: unknown[] = [];
+    const send = world.partner('mail', (mail: { to: string[] }) => void received.push(...mail.to));
+    await world.service(
+      'news',
+      () => undefined,
+    )(async () => {
+      const to = ['ada'];
+      const sent = send({ to });
+      to.length = 0;
+      await sent;
+    });
+    expect(received).toContain('ada');
+  }, only('partnerError'));
+});

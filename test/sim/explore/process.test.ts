@@ -134,3 +134,26 @@ test('neither a call nor a job that always exits keeps the run from ending', asy
     await world.settle();
   });
 });
+
+test('a call is served although every instance exits cleanly before it begins the work', async () => {
+  await runOnce(async (world) => {
+    let startCount = 0;
+    const call = world.service('app', () => ({ isWornOut: ++startCount <= 3 }), { instances: 3 });
+    expect(await call(({ isWornOut }) => (isWornOut ? process.exit(0) : 'served'))).toBe('served');
+  });
+});
+
+test('the test and the instances hear the custom events that the other side emits', async () => {
+  const events: NodeJS.EventEmitter = process;
+  const log: unknown[] = [];
+  const listener = (entry: unknown) => log.push(entry);
+  events.on('drained', listener);
+  await runOnce(async (world) => {
+    world.service('app', () => events.on('drain', (reason) => events.emit('drained', reason)));
+    await sleep(1);
+    log.push(events.emit('drain', 'maintenance'));
+    await sleep(1);
+  });
+  events.off('drained', listener);
+  expect(log).toEqual([true, 'maintenance', 'maintenance']);
+});

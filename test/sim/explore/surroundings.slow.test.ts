@@ -4,9 +4,10 @@ import { scrypt, scryptSync } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Kvorum } from '../../../src/client/index.js';
 import type { Scenario } from '../../../src/sim/index.js';
-import { failureOf, only } from './searches.js';
+import { failureOf, only, replayOf, search } from './searches.js';
 
 const storedSleep = promisify(setTimeout);
 
@@ -71,4 +72,40 @@ test('a queue that a crashed instance leaves locked for later runs is named as a
     world.service('stock', (kv) => kv)((kv) => (last = last.then(() => kv.put('tea', '5')))),
   );
   expect(message).toMatch(/^The scenario differs between two runs, because an earlier run has left state behind/);
+});
+
+describe('a library that has stored the class Date before the search', () => {
+  const copyByClass = new Map<unknown, (date: Date) => Date>([[Date, (date) => new Date(date)]]);
+  const copy = (date: Date): unknown => copyByClass.get(date.constructor)?.(date) ?? {};
+  const booking =
+    (isOnlyInRetry: boolean, write: (kv: Kvorum) => Promise<unknown>): Scenario =>
+    async (world) => {
+      let attempts = 0;
+      await world.service(
+        'hotel',
+        (kv) => kv,
+      )(async (kv) => {
+        if (++attempts > 1 || !isOnlyInRetry) expect(copy(new Date())).toBeInstanceOf(Date);
+        await write(kv);
+      });
+      expect((await world.kv.get('booked'))?.text()).toBe('1');
+    };
+
+  test.each([false, true])('still recognizes dates (only in a retry: %s)', async (isOnlyInRetry) => {
+    const scenario = booking(isOnlyInRetry, (kv) => kv.put('booked', '1'));
+    expect((await search(scenario, only('crashAfter'))).runs).toBeGreaterThan(1);
+    expect(new Date().constructor).toBe(Date);
+  });
+
+  test('hides no bug, in a search or in its replay', async () => {
+    const scenario = booking(false, (kv) => kv.increment('booked'));
+    const error = await failureOf(scenario, only('crashAfter'));
+    expect(error.message).toContain("expected '2' to be '1'");
+    expect((await failureOf(scenario, { replay: replayOf(error) })).message).toContain("expected '2' to be '1'");
+  });
+
+  test('is not suspected of a failure that needs the global class', async () => {
+    const { message } = await failureOf(() => expect(new Date().constructor === Date, 'a bug').toBe(false));
+    expect(message).toContain('a bug');
+  });
 });

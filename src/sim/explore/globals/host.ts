@@ -49,6 +49,8 @@ export interface HostEvents {
   onSignal(signal: string): void;
   /** The user's code has passed a signal to `process.emit`. Returns whether it has listeners. */
   emitSignal(signal: string): boolean;
+  /** The user's code has passed another event to `process.emit`. Returns whether other hosts listen to it. */
+  shareEvent?(event: string, parameters: readonly unknown[]): boolean;
   /** The user's code has set a timer. */
   onTimerSet(delayMs: number): void;
   /** The user's code will never return to the event loop. */

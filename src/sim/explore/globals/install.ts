@@ -2,6 +2,7 @@
 // and other tests, still gets the real behaviour from them.
 
 import { syncBuiltinESMExports } from 'node:module';
+import { createVirtualDate } from './date-class.js';
 import { currentHost, hostContext } from './host.js';
 import { listReplacements } from './replacements.js';
 import type { Replacement, VirtualFunction } from './types.js';
@@ -27,7 +28,7 @@ export async function withVirtualGlobals<T>(work: () => Promise<T>): Promise<T> 
 function install(): void {
   for (const replacement of listReplacements())
     (replacement.isGetter === true ? replaceGetter : replaceFunction)(replacement);
-  const date = virtualDate(Date);
+  const date = createVirtualDate(Date);
   // Libraries recognize a date by `value.constructor === Date`.
   replaceProperty(Date.prototype, 'constructor', date);
   replaceProperty(globalThis, 'Date', date);
@@ -90,13 +91,4 @@ function replaceProperty(owner: object, name: string, value: unknown): void {
 function restoreProperty(owner: object, name: string, original: PropertyDescriptor | undefined): void {
   if (original === undefined) Reflect.deleteProperty(owner, name);
   else Object.defineProperty(owner, name, original);
-}
-
-/** A proxy creates real dates, so `instanceof` holds for dates from before, during and after the search. */
-function virtualDate(realDate: DateConstructor): DateConstructor {
-  return new Proxy(realDate, {
-    apply: (target) => new target(target.now()).toString(),
-    construct: (target, parameters, newTarget) =>
-      Reflect.construct(target, parameters.length === 0 ? [target.now()] : parameters, newTarget) as object,
-  });
 }

@@ -20,6 +20,9 @@ const listenerMethods = [
   'eventNames',
 ] as const;
 
+/** An instance that emits one of these means its own end, and not that of the test. */
+const endEvents = ['exit', 'beforeExit', 'error'];
+
 export const signalNumbers: Readonly<Record<string, number | undefined>> =
   process.getBuiltinModule('node:os').constants.signals;
 
@@ -53,8 +56,9 @@ function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: ()
     return true;
   }
   if (isSignal(event)) return host.events.emitSignal(event);
-  const hasListeners = host.listeners.emit(event, ...rest);
-  return ((event === 'warning' || isRealEvent(host, event)) && runOutsideHosts(callReal)) || hasListeners;
+  const hasListeners = host.listeners.emit(event, ...rest) || host.events.shareEvent?.(event, rest) === true;
+  const isPrivate = endEvents.includes(event) && !isRealEvent(host, event);
+  return (!isPrivate && runOutsideHosts(callReal)) || hasListeners;
 }
 
 /** Before Node 24, an error in a microtask is reported without its context. */

@@ -4,6 +4,7 @@
 import type { Host } from './host.js';
 import { processReplacements } from './process.js';
 import { randomReplacements } from './random.js';
+import { temporalReplacements } from './temporal.js';
 import { immediateDelayMs, sleep, tick, timeoutSignal, toDelayMs, VirtualTimer } from './timers.js';
 import type { Replacement, VirtualFunction } from './types.js';
 
@@ -102,5 +103,11 @@ function clockReplacements(): Replacement[] {
 }
 
 export function listReplacements(): Replacement[] {
-  return [...timerReplacements(), ...clockReplacements(), ...randomReplacements(), ...processReplacements()];
+  return [
+    ...timerReplacements(),
+    ...clockReplacements(),
+    ...temporalReplacements(),
+    ...randomReplacements(),
+    ...processReplacements(),
+  ];
 }

@@ -5,7 +5,7 @@ export interface FakeCall {
   readonly method: string;
   readonly args: readonly unknown[];
   /** Calls the fake. */
-  readonly invoke: () => unknown;
+  readonly invoke: (args: readonly unknown[]) => unknown;
 }
 
 type Intercept = (call: FakeCall) => Promise<unknown>;
@@ -21,7 +21,8 @@ export function isWrappable(value: unknown): value is object {
 export function wrapFake(fake: object, intercept: Intercept, method = '', owner?: object): object {
   const wrapper =
     typeof fake === 'function'
-      ? (...args: unknown[]) => intercept({ method, args, invoke: (): unknown => Reflect.apply(fake, owner, args) })
+      ? (...args: unknown[]) =>
+          intercept({ method, args, invoke: (given): unknown => Reflect.apply(fake, owner, given) })
       : (Object.create(Object.getPrototypeOf(fake) as object | null) as object);
   // The last prototype is that of all objects, in whichever realm the fake was made.
   for (let holder: object | null = fake; holder !== null;) {
@@ -40,4 +41,29 @@ export function wrapFake(fake: object, intercept: Intercept, method = '', owner?
     holder = parent;
   }
   return wrapper;
+}
+
+/** Copies arrays and plain data, as a client does when it encodes a request. Anything with behaviour keeps its identity. */
+export function copyData<T>(value: T, copies = new Map<unknown, unknown>()): T {
+  if (!isPlainData(value)) return value;
+  if (copies.has(value)) return copies.get(value) as T;
+  const copy = (Array.isArray(value) ? value.slice() : Object.create(Reflect.getPrototypeOf(value))) as object;
+  copies.set(value, copy);
+  for (const [name, inner] of Object.entries(value)) {
+    const property = { value: copyData<unknown>(inner, copies), enumerable: true, writable: true, configurable: true };
+    Object.defineProperty(copy, name, property);
+  }
+  return copy as T;
+}
+
+function isPlainData(value: unknown): value is object {
+  if (Array.isArray(value)) return true;
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype = Reflect.getPrototypeOf(value);
+  const values = Object.values(value);
+  return (
+    (prototype === null || Reflect.getPrototypeOf(prototype) === null) &&
+    Reflect.ownKeys(value).length === values.length &&
+    values.every((inner) => typeof inner !== 'function')
+  );
 }

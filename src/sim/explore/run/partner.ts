@@ -7,7 +7,7 @@ import type { ExploreFault, FaultKind, PartnerFailure, PartnerOptions } from '..
 import type { RecordedRequest } from './events.js';
 import type { Instance } from './instance.js';
 import type { Interceptor } from './interceptor.js';
-import type { FakeCall } from './partner-wrapper.js';
+import { copyData, type FakeCall } from './partner-wrapper.js';
 import type { Stage } from './stage.js';
 
 export interface PartnerDefinition {
@@ -39,14 +39,15 @@ export class Partner {
     const host = currentHost();
     if (host?.isDead === true) return new Promise(() => undefined);
     const caller = this.definition.listInstances().find((instance) => instance.host === host);
-    if (caller === undefined) return call.invoke();
+    if (caller === undefined) return call.invoke(call.args);
     const signal = findSignal(call.args);
     signal?.throwIfAborted();
     const release = caller.host.keepAlive();
     const outcome = await new Promise<Outcome>((resolve) => {
       const onAbort = (): void => resolve({ status: 'rejected', reason: signal?.reason });
       signal?.addEventListener('abort', onAbort, { once: true });
-      this.send(caller, call, (result) => {
+      // The fake runs later, when the caller may already have changed what it has sent.
+      this.send(caller, { ...call, args: copyData(call.args) }, (result) => {
         signal?.removeEventListener('abort', onAbort);
         resolve(result);
       });
@@ -70,7 +71,7 @@ export class Partner {
     };
     const execute = (onOutcome: (outcome: Outcome) => void, delayMs = latencyMs): void =>
       caller.engine.whenAwake(() => {
-        host.setTimer(delayMs, () => void this.invoke(call.invoke, recorded).then(onOutcome));
+        host.setTimer(delayMs, () => void this.invoke(call, recorded).then(onOutcome));
       });
     const fail = (kind: PartnerFailure['kind']): void => {
       host.setTimer(latencyMs, () => void this.makeFailure(kind, call, label, recorded).then(reply));
@@ -100,8 +101,8 @@ export class Partner {
     }
   }
 
-  private async invoke(invoke: () => unknown, recorded: RecordedRequest): Promise<Outcome> {
-    const outcome = await this.settle(invoke);
+  private async invoke({ invoke, args }: FakeCall, recorded: RecordedRequest): Promise<Outcome> {
+    const outcome = await this.settle(() => invoke(args));
     recorded.partnerResult = describeOutcome(outcome);
     this.stage.log.add(recorded.hostName, { type: 'result', recorded });
     return outcome;

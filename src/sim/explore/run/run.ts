@@ -5,6 +5,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
+import { chooseDateConstructor } from '../globals/date-class.js';
 import { reclaimExitCode } from '../globals/exit-code.js';
 import { currentHost, scenarioName, type Host, type HostEvents } from '../globals/host.js';
 import { checkPartner, checkService } from '../options.js';
@@ -121,6 +122,7 @@ class Run {
     } finally {
       for (const host of stage.hosts) host.process.kill();
       reclaimExitCode();
+      chooseDateConstructor('global');
       monitor?.stop();
     }
   }
@@ -139,6 +141,8 @@ class Run {
   private advance(): void {
     const { stage } = this;
     const { cluster } = stage;
+    // Another search may have had a tick since the last one.
+    chooseDateConstructor(stage.mode.dateConstructor);
     for (const { instances } of this.serviceByName.values())
       for (const { lifecycle } of instances) lifecycle.exitIfDone();
     const limitMs = hangAfterMs + this.extensionMs + stage.firedFaults.length * stage.plan.outageMs;
@@ -233,9 +237,11 @@ class Run {
     return this.operator;
   }
 
-  /** The scenario has no process of its own to stop, so its signals go to all instances. */
+  /** The scenario has no process of its own to stop, so its signals and events go to all instances. */
   private createOwnEvents(name: string): HostEvents {
     const { stage } = this;
+    const listListening = (event: string): Instance[] =>
+      this.listInstances().filter(({ host }) => host.listeners.listenerCount(event) > 0);
     const signalAll = (signal: string): void => {
       for (const { lifecycle } of this.listInstances()) lifecycle.receiveSignal(signal);
     };
@@ -244,9 +250,14 @@ class Run {
       onExit: (_code, error) => stage.fail(error),
       onSignal: signalAll,
       emitSignal: (signal) => {
-        const listening = this.listInstances().filter(({ host }) => host.listeners.listenerCount(signal) > 0);
+        const listening = listListening(signal);
         for (const { lifecycle } of listening) lifecycle.receiveSignal(signal);
         return this.director.listeners.emit(signal, signal) || listening.length > 0;
+      },
+      shareEvent: (event, parameters) => {
+        const listening = listListening(event);
+        for (const { host } of listening) host.setTimer(0, () => host.listeners.emit(event, ...parameters));
+        return listening.length > 0;
       },
       onHang: (reason) => stage.hang(reason),
       captureWarning: (text) => stage.captureWarning(name, text),

@@ -80,11 +80,11 @@ export class Service {
         return outcome.value;
       }
       const { error } = outcome;
-      // A call that ends more instances than the faults explain is the scenario's way to stop them.
+      // Each instance may be due to exit anyway. A call that also ends their replacements is the scenario's way to stop them.
       const hasStopped = error !== undefined && error === instance.cleanExitError;
-      if (hasStopped && ++exitCount > stage.firedFaults.length + 1) return undefined as Result;
-      // The time at one instance does not count, so the others still get their turn.
-      if (sticky.position !== undefined) startMs = stage.cluster.nowMs;
+      if (hasStopped && ++exitCount > this.instances.length + stage.firedFaults.length) return undefined as Result;
+      // Neither the time at one instance nor that of clean exits counts, so the others still get their turn.
+      if (sticky.position !== undefined || hasStopped) startMs = stage.cluster.nowMs;
       const isInTime = stage.cluster.nowMs < Math.max(startMs, stage.calmAtMs) + outlastedMsMax;
       if (!isInTime || !this.isRetried(error, outcome.type === 'unanswered')) throw error;
       if (outcome.type === 'thrown') sticky.onError(instance, error);

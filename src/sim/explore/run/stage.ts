@@ -1,5 +1,6 @@
 // The state that the parts of one run share.
 
+import type { DateConstructorChoice } from '../globals/date-class.js';
 import type { Host } from '../globals/host.js';
 import type { RunPlan } from '../plan.js';
 import type { ExploreFault } from '../types.js';
@@ -14,6 +15,7 @@ export interface RunMode {
   readonly isPatient: boolean;
   /** Whether virtual time stands still while the thread pool, a file or a real timer is at work. */
   readonly waitsForRealWork: boolean;
+  readonly dateConstructor: DateConstructorChoice;
 }
 
 export type RunEnd =

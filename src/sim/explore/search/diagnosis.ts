@@ -3,12 +3,14 @@
 import { bugError, faultFreeError, leakError, nondeterminismError, realWorkError } from '../report/failures.js';
 import type { RunOutcome } from '../run/run.js';
 import type { Runner } from './runner.js';
+import { restartIfStoredDateIsNeeded } from './stored-date.js';
 
 /** `failed` has a story. `runNumber` is absent for a replay, and for a run without faults. */
 export async function diagnoseFailure(runner: Runner, failed: RunOutcome, runNumber?: number): Promise<Error> {
   const { end, realWork, firedFaults } = await repeatWithRealWork(runner, failed);
   const hasSameFaults = firedFaults.length === failed.firedFaults.length;
   if (realWork.length > 0 && end.type === 'passed' && hasSameFaults) return realWorkError(realWork, failed);
+  await restartIfStoredDateIsNeeded(runner, failed);
   // Waiting cannot make a timer or a socket part of virtual time, so those remain suspects.
   const report = {
     isFull: runner.hasFullStory,

@@ -5,13 +5,17 @@ import { countOf, staleReplayError } from '../report/failures.js';
 import type { ExploreResult } from '../types.js';
 import { diagnoseFailure } from './diagnosis.js';
 import type { Runner } from './runner.js';
+import { restartIfStoredDateIsNeeded } from './stored-date.js';
 
 export async function replay(runner: Runner, plan: RunPlan): Promise<ExploreResult> {
   runner.activity = 'replaying a run';
   const outcome = await runner.run(plan, true);
   const { firedFaults, end } = outcome;
   const unfired = plan.faults.find((fault) => !firedFaults.includes(fault));
-  if (unfired !== undefined) throw staleReplayError(outcome, unfired);
+  if (unfired !== undefined) {
+    if (end.type !== 'passed') await restartIfStoredDateIsNeeded(runner, outcome);
+    throw staleReplayError(outcome, unfired);
+  }
   if (end.type !== 'passed') throw await diagnoseFailure(runner, outcome);
   const untried = 'any other run. Remove the option replay to search again.';
   return {

@@ -14,6 +14,7 @@ const progressIntervalMs = 5_000;
 export class Runner {
   /** What the search is doing, for the line of progress and the message of an abort. */
   activity = 'running the scenario without faults';
+  dateConstructor: RunMode['dateConstructor'] = 'global';
   private readonly scenario: Scenario;
   private readonly settings: ExploreSettings;
   private progressAtMs = realNowMs() + progressIntervalMs;
@@ -32,7 +33,7 @@ export class Runner {
     return runScenario(
       this.scenario,
       plan,
-      { isForStory: false, isPatient: false, waitsForRealWork: false, ...mode },
+      { isForStory: false, isPatient: false, waitsForRealWork: false, dateConstructor: this.dateConstructor, ...mode },
       () => this.onTick(),
     );
   }
