@@ -55,6 +55,11 @@ function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: ()
     hostContext.run({ host }, () => host.events.onUncaught(rest[0], event, rest[1]));
     return true;
   }
+  // The real `process.exit`, which a module may have stored before the search, sets this flag and emits the event first.
+  if (event === 'exit' && Reflect.get(process, '_exiting') === true) {
+    Reflect.set(process, '_exiting', false);
+    exit(host, [rest[0] as ExitCode]);
+  }
   if (isSignal(event)) return host.events.emitSignal(event);
   const hasListeners = host.listeners.emit(event, ...rest) || host.events.shareEvent?.(event, rest) === true;
   const isPrivate = endEvents.includes(event) && !isRealEvent(host, event);
@@ -93,6 +98,12 @@ function kill(host: Host, [pid, given]: [unknown, unknown], callReal: () => unkn
   return true;
 }
 
+/** The real `process.kill`, which a module may have stored before the search, calls this. It returns an error number. */
+function _kill(host: Host, parameters: [unknown, unknown], callReal: () => unknown): unknown {
+  const result = kill(host, parameters, callReal);
+  return result === true ? 0 : result;
+}
+
 /** The kit warns of each failed request and lost lease, which would fill the terminal during a search. */
 function emitWarning(host: Host, [warning]: [string | Error], callReal: () => unknown): void {
   const text = typeof warning === 'string' ? warning : warning.message;
@@ -103,6 +114,12 @@ export function processReplacements(): Replacement[] {
   return [
     ...listenerMethods.map((name) => ({ owner: process, name, call: forwardToListeners(name) })),
     { owner: process, name: 'emit', call: emit, findHost: findThrowingHost },
-    ...Object.entries({ exit, abort, kill, emitWarning }).map(([name, call]) => ({ owner: process, name, call })),
+    ...Object.entries({ exit, abort, kill, _kill, emitWarning })
+      .filter(([name]) => name in process)
+      .map(([name, call]) => ({
+        owner: process,
+        name,
+        call,
+      })),
   ];
 }

@@ -12,7 +12,7 @@ interface Instant {
 }
 
 interface TemporalApi {
-  readonly Now: { timeZoneId(): string };
+  readonly Now: object;
   readonly Instant: { fromEpochMilliseconds(timeMs: number): Instant };
 }
 
@@ -21,8 +21,10 @@ export function temporalReplacements(): Replacement[] {
   if (temporal === undefined) return [];
   const owner = temporal.Now;
   const instant = (host: Host): Instant => temporal.Instant.fromEpochMilliseconds(host.readClock().wallMs());
-  const zoned = (host: Host, [timeZone = owner.timeZoneId()]: [unknown?]): ZonedDateTime =>
-    instant(host).toZonedDateTimeISO(timeZone);
+  const zoned = (
+    host: Host,
+    [timeZone = new Intl.DateTimeFormat().resolvedOptions().timeZone]: [unknown?],
+  ): ZonedDateTime => instant(host).toZonedDateTimeISO(timeZone);
   return [
     { owner, name: 'instant', call: instant },
     { owner, name: 'zonedDateTimeISO', call: zoned },
