@@ -57,7 +57,7 @@ vitest_run() {
 
 # test_node_internals VERSION: the tests of the code that relies on Node's internals, which ARCHITECTURE.md lists.
 test_node_internals() {
-  with_node "$1" vitest_run "node-$1-internals" --project e2e crowds.e2e forced-exit.e2e client-memory.e2e node-parity.e2e
+  with_node "$1" vitest_run "node-$1-internals" --project e2e crowds.e2e forced-exit.e2e client-memory.e2e node-parity.e2e stored-process-functions.e2e
 }
 
 # Prints the result of each selected stage and the totals. Fails unless every selected stage ran and passed.
