@@ -90,6 +90,12 @@ test('kvorum log sets a retention, trims, and takes the trim back', async () => 
   expect(await jsonOf('log retention aged/')).toEqual([{ retentionMs: 90 * 86_400_000 }]);
   expect(await jsonOf('log trim aged/')).toEqual([{ remaining: 1 }]);
   expect(await run('log retention aged/ forever --json')).toMatchObject({ code: 0, stdout: '{"retentionMs":null}\n' });
+  const late = await client.getWithRevision('aged/about');
+  expect(await run(`log untrim aged/ --from ${late.revision}`)).toMatchObject({
+    code: 0,
+    stdout: 'restored 0 published events and 0 streams\n',
+    stderr: expect.stringContaining('give an earlier --from while the history lasts'),
+  });
   expect(await linesOf(`log untrim aged/ --from ${revision}`)).toEqual(['restored 1 published event and 0 streams']);
   expect(await run('log retention aged/ 5m')).toMatchObject({ code: 2, stderr: expect.stringContaining('from 10m') });
   expect([(await run('log retention typo/ 1d')).code, await client.count({ prefix: 'typo/' })]).toEqual([3, 0]);
@@ -253,6 +259,13 @@ test('kvorum service list and kvorum migration status show the stored state', as
     { id: 'a', state: 'applied' },
     { id: 'b', state: 'failed', error: { message: 'broken' } },
   ]);
+});
+
+test('kvorum kit overview warns of a given prefix below which it finds nothing', async () => {
+  await task(running.client, 'spelled/', { input: z.string() }).start('');
+  const { code, stdout, stderr } = await run('kit overview spelled/ speled/');
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/^speled\/ +queue +0/m)]);
+  expect(stderr.match(/below \S+ check its spelling/g)).toEqual(['below speled/; check its spelling']);
 });
 
 test('kvorum kit overview finds what needs an operator, and task discard --force ends it', async () => {

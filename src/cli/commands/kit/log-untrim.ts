@@ -56,6 +56,11 @@ async function untrimLog(prefix: string, flags: UntrimFlags, command: Command): 
     await writeRow(flags, result, [
       `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
     ]);
+    if (events + streams + reused === 0) {
+      printMessage(
+        'warning: nothing that was deleted after --from is missing; if events are still missing, give an earlier --from while the history lasts',
+      );
+    }
     await warnIfDue(client, keys);
     if (reused > 0) throw new NonZeroResultError('keysKept', `${formatCount(reused, 'stream')} could not be restored`);
   });

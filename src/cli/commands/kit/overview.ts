@@ -58,9 +58,21 @@ async function printOverview(given: readonly string[], flags: ClientFlags): Prom
     if (more) printMessage('some directories were not searched; give the prefixes of their queues and logs');
     for (const { prefix, message } of unreadable) printMessage(escapeControls(`${prefix}: ${message}`));
   }
+  summaries.filter(({ prefix }) => given.includes(prefix)).forEach(warnIfUnused);
   if (unreadable.length === 0) return;
   const kind = unreadable.every(({ code }) => code === 'DENIED') ? 'denied' : 'failure';
   throw new NonZeroResultError(kind, `${unreadable.length} of the prefixes could not be read`);
+}
+
+/** The figures do not cover ended tasks, so they cannot tell an idle queue from a prefix without keys. */
+function warnIfUnused(summary: KitSummary): void {
+  if (summary.kind !== 'queue' || summary.isPaused === true) return;
+  if (columns.some(([, figure]) => (summary[figure] ?? 0) > 0)) return;
+  printMessage(
+    escapeControls(
+      `warning: found no log, no open task and no worker below ${summary.prefix}; check its spelling, because a prefix without keys shows as an empty queue`,
+    ),
+  );
 }
 
 function warnIfRetentionIsBehind({ prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary): void {
