@@ -47,6 +47,11 @@ export class Tally {
     this.revertedEarlier.firstRevision = Math.min(this.revertedEarlier.firstRevision, revision);
   }
 
+  /** Whether any key is restored or ends up absent. */
+  get hasWrites(): boolean {
+    return this.counts.restore + this.counts.delete + this.counts.notRestored > 0;
+  }
+
   countOf(group: Group): number {
     if (group === 'expired') return this.expired.missing;
     return this.counts[group] - (group === 'changedLater' ? this.expired.missing : 0);

@@ -134,6 +134,41 @@ test('revert warns of a time before the first write, and offers no command for a
   expect([stdout.includes('No key below these prefixes'), stdout.includes('--yes')]).toEqual([true, false]);
 });
 
+test('revert names the local zone and the time now if times without a zone select nothing', async () => {
+  await kv.put('zoneless/1', 'v');
+  const environment = { ...node.environment, TZ: 'Europe/Berlin' };
+  const stderrOf = async (period: string): Promise<string> =>
+    (await runCommand(`revert --prefix zoneless/ ${period}`.split(' '), { environment })).stderr;
+  const hint = /--from has no time zone.* means 2020-01-04T19:07:19.000\+01:00, and it is now 2.* Europe\/Berlin/;
+  expect(await stderrOf('--from 2020-01-04T19:07:19 --to 2020-01-04T19:07:32')).toMatch(hint);
+  expect(await stderrOf('--from 2020-01-04T19:07:19')).toMatch(hint);
+  expect(await stderrOf('--from 0 --to 2020-01-04T19:07:32')).toContain('--to has no time zone');
+  expect(await stderrOf('--from 2020-01-04T19:07:19+01:00 --to 2020-01-04T19:07:32Z')).not.toContain('time zone');
+});
+
+test('revert offers a longer period if all keys changed later, as after it was taken back', async () => {
+  const { revision: from } = await kv.put('again/1', 'old');
+  const { revision: to } = await kv.delete('again/1');
+  const line = `revert --prefix again/ --from ${from} --to ${to}`;
+  const first = await kvorum(`${line} --yes`);
+  expect(first.stderr).not.toContain('nothing can be reverted');
+  await kvorum(`${suggestedCommand(first.stdout)} --yes`);
+  const [plan, second] = [await kvorum(line), await kvorum(`${line} --yes`)];
+  const [hint = ''] = /warning: nothing can be reverted.*/.exec(second.stderr) ?? [];
+  expect([second.code, plan.stderr]).toEqual([18, expect.stringContaining(hint)]);
+  await kvorum(suggestedCommand((await kvorum(suggestedCommand(hint))).stdout));
+  expect(await textOf('again/1')).toBe('old');
+});
+
+test('the plan for a log warns first, and offers only a command that is accepted', async () => {
+  const { revision } = await kv.put('before', '');
+  await log(kv, 'offered/', { Noted: z.string() }).publish({ type: 'Noted', data: '' });
+  const { code, stdout, stderr } = await kvorum(`revert --prefix offered/ --from ${revision}`);
+  expect([code, stdout.includes('--yes')]).toEqual([0, false]);
+  expect(stderr).toMatch(/warning: the period changed the log offered\/.*\n.*have stopped.* --include-kit --yes\n/);
+  expect([(await kvorum(suggestedCommand(stderr))).code, await kv.count({ prefix: 'offered/' })]).toEqual([0, 0]);
+});
+
 test('revert warns of each prefix that has no keys, but not of one that the period emptied or filled', async () => {
   const { revision } = await kv.put('emptied/1', 'v');
   await kv.delete('emptied/1');

@@ -57,8 +57,13 @@ export function describePeriod(summary: PlanSummary): string[] {
   ];
 }
 
-export async function printPlan(summary: PlanSummary, tally: Tally, isJson: boolean): Promise<void> {
-  const { counts, examples } = tally;
+/** `isRefused`: the summary's command would be refused, so the text does not offer it. */
+export async function printPlan(
+  summary: PlanSummary,
+  tally: Tally,
+  { isJson, isRefused }: { readonly isJson: boolean; readonly isRefused: boolean },
+): Promise<void> {
+  const { examples } = tally;
   if (isJson) {
     const listed = [...examples].flatMap(([group, keys]) => keys.map((key) => keyToJson(key, group)));
     return writeJson({ applied: false, ...summary, ...countsToJson(tally), examples: listed });
@@ -71,9 +76,9 @@ export async function printPlan(summary: PlanSummary, tally: Tally, isJson: bool
   });
   for (const line of alignColumns(rows, [0])) await writeLine(`  ${line}`);
   if (examples.size === 0) return writeLine('No key below these prefixes has changed in that period.');
-  if (counts.restore + counts.delete + counts.notRestored === 0) return writeLine('A revert would write nothing.');
+  if (!tally.hasWrites) return writeLine('A revert would write nothing.');
   await writeLine('Nothing was written. A revert is not atomic: other clients see its writes arrive in batches.');
-  await writeLine(`To apply it, run:\n  ${summary.command}`);
+  if (!isRefused) await writeLine(`To apply it, run:\n  ${summary.command}`);
 }
 
 /** Lists a key that the revert has not brought back to its old version. */

@@ -1,4 +1,4 @@
-// The warnings of `kvorum revert`: about its arguments, about keys with a TTL, and about the command that takes it back.
+// The warnings of `kvorum revert`: about its arguments, about the keys that it keeps, and about the command that takes it back.
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { escapeKey } from '../../base/escapes.js';
@@ -8,8 +8,9 @@ import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
 import type { Tally } from '../../revert/revert.js';
 import { RevertStore } from '../../revert/store.js';
 import { startAdvisoryRead } from '../advisory-read.js';
-import type { Moment } from '../terminal/moment.js';
+import { ZonelessDate, type Moment } from '../terminal/moment.js';
 import { printMessage } from '../terminal/output.js';
+import { warnOfAssumedZone } from '../terminal/times.js';
 import { startInexactTimeCheck } from './inexact-time.js';
 
 interface GivenPeriod {
@@ -19,7 +20,11 @@ interface GivenPeriod {
 }
 
 /** Starts the checks of the arguments, and returns the function that prints their warnings. */
-export function startArgumentChecks(client: KvorumClient, given: GivenPeriod, period: Period): () => Promise<void> {
+export function startArgumentChecks(
+  client: KvorumClient,
+  given: GivenPeriod,
+  period: Period,
+): (plan: Tally) => Promise<void> {
   const { from, to } = period;
   const spans = spansOfPrefixes(given.prefix);
   const checks = [startInexactTimeCheck(client, spans, { option: '--from', moment: given.from, revision: from })];
@@ -29,10 +34,14 @@ export function startArgumentChecks(client: KvorumClient, given: GivenPeriod, pe
       startPrefixCheck(client, given.prefix, period),
     );
   }
-  return async () => {
+  return async (plan) => {
     if (from === to) printMessage(`warning: the period is empty, because it begins and ends at revision ${to}`);
     else if (from === 0 && given.from instanceof Date)
       printMessage("warning: --from precedes the cluster's first write, so the revert deletes keys and restores none");
+    if (from === 0 || plan.total === 0) {
+      if (given.from instanceof ZonelessDate) warnOfAssumedZone('--from', given.from.getTime());
+      else if (given.to instanceof ZonelessDate) warnOfAssumedZone('--to', given.to.getTime());
+    }
     await Promise.all(checks.map((warn) => warn()));
   };
 }
@@ -56,6 +65,14 @@ function startPrefixCheck(client: KvorumClient, prefixes: readonly ByteString[],
       );
     }
   };
+}
+
+/** `longerPlan` is the command that shows the plan for the period up to now. */
+export function warnIfAllChangedLater(tally: Tally, longerPlan: string): void {
+  if (tally.hasWrites || tally.counts.done > 0 || tally.countOf('changedLater') === 0) return;
+  printMessage(
+    `warning: nothing can be reverted, because the keys changed again after the period; to take back all later writes to these prefixes too, start with: ${longerPlan}`,
+  );
 }
 
 export function warnOfExpiredKeys({ expired }: Tally): void {

@@ -24,6 +24,7 @@ import { Progress, progressBar } from '../terminal/progress.js';
 import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
 import {
   startArgumentChecks,
+  warnIfAllChangedLater,
   warnOfEarlierRun,
   warnOfEndedTtls,
   warnOfExpiredKeys,
@@ -109,11 +110,8 @@ async function runRevert(flags: RevertFlags, connection: readonly string[], sign
     try {
       const plan = await makePlan(run, file).catch(throwWithBackupAdvice);
       const objection = flags.includeKit ? undefined : findKitObjection(plan.summary);
-      if (file === undefined) {
-        await printPlan(plan.summary, plan.tally, flags.json === true);
-        warnOfExpiredKeys(plan.tally);
-        if (objection !== undefined) printMessage(`warning: ${objection}`);
-      } else if (objection !== undefined) throw new UsageError(`nothing was changed: ${objection}`);
+      if (file === undefined) await showPlan(run, plan, objection);
+      else if (objection !== undefined) throw new UsageError(`nothing was changed: ${objection}`);
       else await apply(run, plan, file);
     } finally {
       await file?.close();
@@ -137,10 +135,26 @@ async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefine
   const progress = flags.json ? undefined : new Progress('reading the history', () => `${tally.total} changed keys`);
   const options = { ...run.rules, spans, period, planRevision, storage, tally };
   const kit = await prepareRevert(store, options).finally(() => progress?.end());
-  const [times] = await Promise.all([readTimes(run, period), warnOfArguments()]);
+  const [times] = await Promise.all([readTimes(run, period), warnOfArguments(tally)]);
   const command = formatApplyCommand(run, period, tally);
   const summary = { clusterId, endpoints: flags.endpoints, ...period, ...times, kit, command };
   return { summary, tally, planRevision };
+}
+
+async function showPlan(run: RevertRun, plan: Plan, objection: string | undefined): Promise<void> {
+  const { summary, tally } = plan;
+  await printPlan(summary, tally, { isJson: run.flags.json === true, isRefused: objection !== undefined });
+  warnOfExpiredKeys(tally);
+  warnIfAllChangedLater(tally, formatLongerPlan(run, plan));
+  if (objection === undefined) return;
+  printMessage(`warning: ${objection}`);
+  if (!tally.hasWrites) return;
+  const command = formatApplyCommand(run, summary, tally, '--include-kit');
+  printMessage(`once those processes have stopped, apply the plan with: ${command}`);
+}
+
+function formatLongerPlan({ formatCommand }: RevertRun, { summary, planRevision }: Plan): string {
+  return formatCommand({ from: summary.from, to: planRevision });
 }
 
 async function readTimes(
@@ -163,12 +177,18 @@ async function readTimes(
 }
 
 /** The command plans again, so it must carry what only this plan knows: which TTLs were still running. */
-function formatApplyCommand({ flags, formatCommand }: RevertRun, period: Period, tally: Tally): string {
+function formatApplyCommand(
+  { flags, formatCommand }: RevertRun,
+  period: Period,
+  tally: Tally,
+  ...options: string[]
+): string {
   const { restoredLeases, counts } = tally;
   const hasLeases = restoredLeases.size + counts.notRestored > 0;
   const promised = flags.plannedTtls ?? (hasLeases ? PromisedLeases.of(restoredLeases) : undefined);
   return formatCommand(
     period,
+    ...options,
     ...(flags.restoreExpired ? ['--restore-expired'] : []),
     ...(promised === undefined ? [] : ['--planned-ttls', promised.toString()]),
     '--yes',
@@ -224,6 +244,7 @@ async function apply(run: RevertRun, plan: Plan, file: PlanFile<PlannedKey>): Pr
   await printResult(summary, tally, { unverified, revertCommand, otherWrites, revertedEarlier }, isJson);
   warnOfOtherWrites(otherWrites);
   if (written !== undefined) warnOfEarlierRun(plan.tally);
+  warnIfAllChangedLater(tally, formatLongerPlan(run, plan));
   const keptCount = tally.counts.changedLater + tally.counts.leased + tally.counts.ttlEnded;
   if (keptCount > 0)
     throw new NonZeroResultError('keysKept', `the revert kept ${keptCount} of the changed keys as they are`);

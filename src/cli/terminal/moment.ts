@@ -10,9 +10,14 @@ export type Moment = number | Date;
 
 export const momentHelp = 'a revision, a date such as 2026-01-31T12:00:00Z, or a duration before now such as 10m';
 
+/** A time that was typed without a zone. */
+export class ZonelessDate extends Date {}
+
+const zonelessPattern = /^\d{4}-\d\d-\d\d([T ][\d:.]+)?$/i;
+
 function toDate(text: string, expected: string): Date {
   if (/^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)) return new Date(Date.now() - parseDuration(text));
-  const date = new Date(text);
+  const date = zonelessPattern.test(text) ? new ZonelessDate(text) : new Date(text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(date.getTime()))
     throw new InvalidArgumentError(`It must be ${expected}.`);
   warnIfInFuture(text, date.getTime());

@@ -1,4 +1,4 @@
-// Shows times with their zone, and warns of a past time that was given as one in the future.
+// Shows times with their zone, and warns of a time that was probably given in the wrong zone.
 
 import { printMessage } from './output.js';
 
@@ -16,9 +16,23 @@ export function formatZonedTime(timeMs: number): string {
 
 /** `text` is what was typed for `timeMs`. */
 export function warnIfInFuture(text: string, timeMs: number): void {
-  const nowMs = Date.now();
-  if (!(timeMs > nowMs + futureToleranceMs)) return;
+  if (!isInFuture(timeMs)) return;
+  printMessage(`warning: ${text} is in the future, probably because of a wrong time zone: ${describeMeaning(timeMs)}`);
+}
+
+/** For a time without a zone that has led to an unlikely result. A time in the future has had its own warning. */
+export function warnOfAssumedZone(option: string, timeMs: number): void {
+  if (isInFuture(timeMs)) return;
+  const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
   printMessage(
-    `warning: ${text} is in the future, probably because of a wrong time zone: it means ${formatZonedTime(timeMs)}, and it is now ${formatZonedTime(nowMs)}`,
+    `warning: ${option} has no time zone, so check that it is the time you meant: ${describeMeaning(timeMs)} in the local zone ${timeZone}; for UTC, end a clock time with Z`,
   );
+}
+
+function isInFuture(timeMs: number): boolean {
+  return timeMs > Date.now() + futureToleranceMs;
+}
+
+function describeMeaning(timeMs: number): string {
+  return `it means ${formatZonedTime(timeMs)}, and it is now ${formatZonedTime(Date.now())}`;
 }
