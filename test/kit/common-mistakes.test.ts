@@ -35,6 +35,15 @@ describe('a result that cannot be stored', () => {
       ]);
     }));
 
+  test('is explained without the name of a codec that the user did not choose', () =>
+    withCluster(async (kv) => {
+      const jobs = jobsOf(kv);
+      jobs.work(unstorable);
+      await (await jobs.start('')).result();
+      expect(warnings()).toEqual([expect.stringContaining('a result cannot hold undefined (at 0)')]);
+      expect(warnings().join()).not.toMatch(/MessagePack|msgpack/);
+    }));
+
   test('does not block the stream of a subscription, or undo a saga', () =>
     withCluster(async (kv, cluster) => {
       const events = log(kv, 'events/', { Changed: z.string() });
@@ -129,6 +138,7 @@ test.for<[string, (kv: Kvorum) => Promise<unknown>]>([
   ["codec: 'msgpack'", (kv) => task(kv, 'a/', { input: z.object({ at: z.date() }) }).start({ at: new Date() })],
   ["codec: 'msgpack'", (kv) => task(kv, 'a/', { input: z.any() }).start([1n])],
   ['at: kv.clock.wallMs() + delayMs', (kv) => jobsOf(kv).start('', { delay: 1 } as never)],
+  ['for a delay, give at:', (kv) => jobsOf(kv).start('', { delayMs: 1 } as never)],
   ['a queue of their own', (kv) => jobsOf(kv).start('', { priority: 1 } as never)],
   ['use everyMs', (kv) => jobsOf(kv).schedule('a', { cron: '*/5 * * * * *', input: '' })],
 ])('an error names the remedy: %s', ([remedy, call]) => withCluster((kv) => expect(call(kv)).rejects.toThrow(remedy)));

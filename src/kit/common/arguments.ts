@@ -39,9 +39,12 @@ export function checkOptions<Options extends object>(
   return copyOptions(options, call, known, adviseOnForeignOption);
 }
 
-/** What replaces the options that users know from BullMQ, by call and name. */
+const delayAdvice = 'for a delay, give at: kv.clock.wallMs() + delayMs';
+
+/** What replaces the options that users guess or know from BullMQ, by call and name. */
 const adviceByForeignOption = new Map([
-  ['start delay', 'for a delay, give at: kv.clock.wallMs() + delayMs'],
+  ['start delay', delayAdvice],
+  ['start delayMs', delayAdvice],
   ['start priority', 'tasks have no priorities, so give urgent ones a queue of their own, with its own workers'],
   ['start jobId', 'use id'],
   ['start repeat', 'use schedule() of the queue'],

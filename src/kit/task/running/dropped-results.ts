@@ -12,7 +12,9 @@ export function dropResult(queue: QueueContext, error: unknown): Uint8Array {
   const { prefix } = queue.layout;
   if (!warnedQueues.has(queue)) {
     warnedQueues.add(queue);
-    const reason = error instanceof Error ? error.message : String(error);
+    const message = error instanceof Error ? error.message : String(error);
+    // MessagePack is only the fallback after JSON here, and the user has chosen neither.
+    const reason = message.replace('MessagePack cannot hold', 'a result cannot hold');
     platform.warn(
       `a handler of ${prefix} returned a value that cannot be stored, so its task succeeds without a result (${reason}); return nothing, or only plain data`,
     );
