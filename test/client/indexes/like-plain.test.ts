@@ -295,7 +295,8 @@ describe('the writes of one id', () => {
     expect((await last)?.value.email).toBe('ab');
 
     const queued = upTo(101).map(() => users.delete('1').catch((error: KvorumError) => error.code));
-    expect(await errorOf(users.delete('1'))).toMatchObject({ code: 'OVERLOADED', outcome: 'none' });
+    const details = { requestsMax: 100, writesWaitingMax: 100, waitingBytesMax: Infinity };
+    expect(await errorOf(users.delete('1'))).toMatchObject({ code: 'OVERLOADED', outcome: 'none', details });
     await kv.close();
     expect(new Set(await Promise.all(queued))).toEqual(new Set(['CLOSED']));
   });

@@ -101,7 +101,8 @@ export class WriteQueues {
     const { requestsMax } = this.#engine.limits;
     if (this.#waiterCount < requestsMax) return;
     const message = `${requestsMax} indexed writes of this client are already queued, which is its limit of pending requests; wait for some to finish`;
-    const details = { requestsMax, writesWaitingMax: requestsMax };
+    // Programs may read `waitingBytesMax`, although only the number of waiting writes is limited.
+    const details = { requestsMax, writesWaitingMax: requestsMax, waitingBytesMax: Infinity };
     throw withKeyContext(operation, key, refusalError(message, { details }));
   }
 }
