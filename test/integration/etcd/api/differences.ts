@@ -1,4 +1,4 @@
-// The differences from etcd that the comparison allows. Each is listed in docs/guides/etcd.md.
+// The differences from etcd that the comparison allows. Each is listed in docs/reference/etcd-api.md.
 
 import { bytes, type Call, type Message } from './requests.js';
 import { mapMessage, type Event, type WatchResponse } from './store.js';
