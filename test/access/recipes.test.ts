@@ -1,4 +1,4 @@
-// Each recipe and kit part works with exactly the rights that docs/guides/access.md lists for it.
+// Each recipe and kit part works with exactly the rights that docs/reference/rights.md lists for it.
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';

@@ -10,7 +10,7 @@ import { connect, type KvorumClient } from '../../src/client/index.js';
 import { loadClusterFile, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
-import { blocksOf, readPage, sectionOf } from './doc-examples.js';
+import { blocksOf, readPage } from './doc-examples.js';
 import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 import { repeatIfSkipped } from './skipped-checks.js';
 
@@ -82,9 +82,7 @@ beforeAll(async () => {
 afterAll(cleanUpAll);
 
 test('the commands of the guide print what their comments say', async () => {
-  // jwt-docs.test.ts runs the section on JWTs, which needs a cluster of its own.
-  const guide = readPage('guides/access.md');
-  const page = guide.replace(sectionOf(guide, 'JWTs'), '');
+  const page = readPage('guides/access.md');
   const file = join(directory, 'access.yaml');
   writeFileSync(file, blocksOf(page, 'yaml').join(''));
   const lines = blocksOf(page, 'sh').join('').trim().split('\n');

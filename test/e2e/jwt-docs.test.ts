@@ -1,18 +1,18 @@
-// Follows "Try JWTs on one machine" of docs/guides/access.md in an empty directory.
+// Follows "Try JWTs on one machine" of docs/guides/jwts.md in an empty directory.
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePorts } from '../ports.js';
-import { blocksOf, readPage, root, sectionOf, withEndpoints } from './doc-examples.js';
+import { blocksOf, readPage, root, withEndpoints } from './doc-examples.js';
 import { cleanUpAll, startCommand, startProgram, temporaryDirectory } from './processes.js';
 
 afterAll(cleanUpAll);
 
-test('the steps of docs/guides/access.md give a JWT the rights of its user', async () => {
+test('the steps of docs/guides/jwts.md give a JWT the rights of its user', async () => {
   const cwd = temporaryDirectory();
   const endpoints = (await freePorts(1)).map((port) => `127.0.0.1:${port}`);
-  const page = withEndpoints(sectionOf(readPage('guides/access.md'), 'JWTs'), endpoints);
+  const page = withEndpoints(readPage('guides/jwts.md'), endpoints);
   writeFileSync(join(cwd, 'issue.mjs'), blocksOf(page, 'js').join(''));
   writeFileSync(join(cwd, 'cluster.json'), blocksOf(page, 'json').join(''));
   const [firstTerminal = '', ...secondTerminal] = blocksOf(page, 'sh');
