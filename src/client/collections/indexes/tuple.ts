@@ -1,5 +1,5 @@
 // Encodes the parts of an index key as text whose UTF-8 bytes sort like the parts. This is a stored format, which
-// docs/guides/indexes.md specifies.
+// docs/reference/indexes.md specifies.
 
 import { describeArgument, invalidArgumentError } from '../../arguments.js';
 
