@@ -1,5 +1,5 @@
-// The table of planted bugs in docs/guides/chaos.md: `kvorum chaos` with its default settings finds each bug, and passes
-// the correct programs. The benchmark `chaos` measures how often it finds them.
+// The table of planted bugs in docs/internals/correctness.md: `kvorum chaos` with its default settings finds each bug,
+// and passes the correct programs. The benchmark `chaos` measures how often it finds them.
 
 import { afterAll, expect, test, vi } from 'vitest';
 import { cleanUpAll } from '../e2e/processes.js';

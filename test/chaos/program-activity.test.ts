@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { ProgramActivity } from '../../src/chaos/program-activity.js';
 import { KvorumError, type LiveView } from '../../src/client/index.js';
 import { log, service, task } from '../../src/kit/index.js';
-import { blocksOf, readPage } from '../e2e/doc-examples.js';
+import { blocksOf, readPage, sectionOf } from '../e2e/doc-examples.js';
 import { withCluster } from '../sim/test-cluster-fixture.js';
 
 test('an idle service that uses the kit makes no change, but its own keys count even if they look alike', () =>
@@ -49,7 +49,7 @@ test("the guide's startup survives an outage in which a plain call times out", (
   withCluster(async (kv, cluster) => {
     await kv.put('seats/1', 'free');
     for (const node of cluster.nodes) cluster.kill(node);
-    const [example = ''] = blocksOf(readPage('guides/chaos.md'), 'js');
+    const [example = ''] = blocksOf(sectionOf(readPage('guides/client.md'), 'Errors'), 'js');
     const source = `async (connect, KvorumError) => { ${example.replace(/^import .*/, '')} return seats; }`;
     const start = runInThisContext(source) as (...imports: unknown[]) => Promise<LiveView>;
     const started = start(() => cluster.client({ timeoutMs: 1_000 }), KvorumError);
