@@ -55,7 +55,7 @@ vitest_run() {
   npx vitest run "${report[@]}" "${@:2}" 2>&1 | tee "$scratch/$1.log"
 }
 
-# test_node_internals VERSION: the tests of the code that relies on Node's internals, which ARCHITECTURE.md lists.
+# test_node_internals VERSION: the tests of the code that relies on Node's internals, listed in docs/internals/maintenance.md.
 test_node_internals() {
   with_node "$1" vitest_run "node-$1-internals" --project e2e crowds.e2e forced-exit.e2e client-memory.e2e node-parity.e2e stored-process-functions.e2e
 }
