@@ -13,7 +13,7 @@ const benchmarks = new Map([
   ['disk-space', 'the most disk space that a node uses, compared with the sizing rule'],
   ['etcd-watches', 'the cost of creating watches, of their events and of a replay, compared with etcd'],
   ['etcd-counts', 'the CPU time of counts and paged listings, compared with etcd'],
-  ['explore', 'how often explore finds each bug of three sample services, and what a search costs'],
+  ['explore', 'how often explore finds each bug of five sample services, and what a search costs'],
   ['failover', 'the write pause after a leader kill at several round trips, compared with etcd'],
   ['fleet', 'many services with a connection each, TLS and access control, compared with etcd'],
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],

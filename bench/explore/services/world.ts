@@ -1,6 +1,7 @@
 // The interface between the sample services and the fault search that runs their scenarios.
 
 import type { Kvorum } from '../../../src/client/index.js';
+import type { Scenario } from '../../../src/sim/index.js';
 
 /** Runs a request on one instance, and retries it on another after a crash, a hang or a connection error. */
 export type Call<App> = <Result>(request: (app: App) => Result | Promise<Result>) => Promise<Result>;
@@ -28,5 +29,5 @@ export interface Service {
   readonly name: string;
   readonly bugs: readonly Bug[];
   /** Returns the scenario with one bug turned on, or with the correct service if there is no id. */
-  scenario(bugId?: string): (world: World) => Promise<void>;
+  scenario(bugId?: string): Scenario;
 }
