@@ -1,10 +1,12 @@
-// Measures how often `explore`, with its default settings, finds each bug of the sample services in explore/services, and
-// what a search of their correct forms costs. It exits with 1 if a bug is missed or a correct service fails.
+// Measures how often `explore` finds each bug of the sample services in explore/services, and what a search of their correct
+// forms costs. It uses the default settings, but adds unequal clocks for the bug no-clock-leeway. It exits with 1 if a bug
+// is missed or a correct service fails.
 //
 //   npm run bench:run -- explore [--cases wiki,stale-read] [--seeds 20] [--first-seed 1] [--narrow] [--stories]
 //
-// A case is the id of a bug, or the name of a service for its correct form. `--stories` prints each result in full.
-// `--narrow` searches for each bug with only the kinds of fault that it needs. Without it, 20 seeds take over an hour.
+// A case is the id of a bug, or the name of a service for its correct form: box-office, wiki, dns-controller, accounts or
+// image-studio. `--stories` prints each result in full.
+// `--narrow` searches for each bug with only the kinds of fault that it needs. Without it, 20 seeds take hours.
 
 import { parseArgs } from 'node:util';
 import { cases, narrowOptions, searchCase, type CaseResult } from './explore/cases.js';

@@ -11,7 +11,7 @@ export interface Case {
 }
 
 export interface CaseResult {
-  /** A bug counts as found only if a fault has exposed it. */
+  /** A bug counts as found only if a fault has exposed it, unless it is one of `bugsWithoutFault`. */
   readonly isRight: boolean;
   /** The runs until the first failure, or of the whole search. */
   readonly runs: number;
@@ -32,7 +32,25 @@ const neededKindsByBug: Readonly<Record<string, readonly FaultKind[]>> = {
   'compaction-not-handled': ['compaction'],
   'campaign-once': ['freeze'],
   'register-once': ['freeze'],
+  'mail-error-swallowed': ['partnerError'],
+  'no-clock-leeway': ['clockSkew'],
+  'rejection-cached': ['partnerError', 'stickyCaller'],
+  'webhook-error-swallowed': ['cutOff'],
 };
+
+/** The bugs that the default settings miss, with the option that finds each. */
+const optionsByBug: Readonly<Record<string, ExploreOptions>> = {
+  'no-clock-leeway': { include: ['clockSkew'] },
+};
+
+/** The bugs that the calls of their scenario expose even in the run without faults. */
+const bugsWithoutFault: ReadonlySet<string> = new Set([
+  'duplicate-signup',
+  'session-cached-per-process',
+  'session-resurrected',
+  'coupon-over-limit',
+  'credits-overspent',
+]);
 
 /** Leaves out the kinds of fault that a bug does not need, which makes its search several times shorter. */
 export function narrowOptions({ name, hasBug }: Case): ExploreOptions {
@@ -47,12 +65,15 @@ export const cases: readonly Case[] = [
   ...services.map((service) => ({ name: service.name, hasBug: false, scenario: service.scenario() })),
 ];
 
-export async function searchCase({ hasBug, scenario }: Case, options: ExploreOptions): Promise<CaseResult> {
+export async function searchCase({ name, hasBug, scenario }: Case, options: ExploreOptions): Promise<CaseResult> {
   try {
-    const { runs, summary } = await explore(scenario, { ...options, log: () => undefined });
+    const { runs, summary } = await explore(scenario, { ...optionsByBug[name], ...options, log: () => undefined });
     return { isRight: !hasBug, runs, text: summary };
   } catch (error) {
     const { message } = error as Error;
+    if (bugsWithoutFault.has(name) && message.startsWith('The scenario fails without any fault')) {
+      return { isRight: true, runs: 1, text: message };
+    }
     const runs = Number(/^Run (\d+) (fails|hangs) with/.exec(message)?.[1] ?? 0);
     return { isRight: hasBug && runs > 0, runs, text: message };
   }

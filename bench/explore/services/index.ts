@@ -1,4 +1,4 @@
-// Sample services for measuring the fault search. Each has a correct form and bugs that only faults expose.
+// Sample services for measuring the fault search. Each has a correct form and bugs that can be switched on.
 
 import { accounts } from './accounts.js';
 import { boxOffice } from './box-office.js';
