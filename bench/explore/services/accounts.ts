@@ -72,7 +72,7 @@ interface Partners {
   readonly secrets: { read(name: string): Promise<string> };
 }
 
-interface Tokens {
+interface TokenPair {
   readonly access: string;
   readonly refresh: string;
 }
@@ -111,11 +111,11 @@ function createTokens(secrets: Partners['secrets'], bug: BugId | undefined) {
   }
 
   return {
-    async issue(sessionId: string, generation: number): Promise<Tokens> {
+    async issue(sessionId: string, generation: number): Promise<TokenPair> {
       const claims = { sessionId, generation, issuedAt: nowSeconds() };
       return { access: await sign({ ...claims, use: 'access' }), refresh: await sign({ ...claims, use: 'refresh' }) };
     },
-    async verify(request: FastifyRequest, use: keyof Tokens): Promise<z.infer<typeof Claims>> {
+    async verify(request: FastifyRequest, use: keyof TokenPair): Promise<z.infer<typeof Claims>> {
       const [payload = '', signature] = (request.headers.authorization ?? '').replace('Bearer ', '').split('.');
       if (signature !== (await signatureOf(payload))) throw new HttpError(401, 'wrong signature');
       const claims = Claims.parse(JSON.parse(Buffer.from(payload, 'base64url').toString()));
@@ -250,11 +250,11 @@ async function signUpAndLogOut(world: ExploreWorld, bug: BugId | undefined): Pro
   const ada = { email: 'ada@example.com', password: 'correct horse' };
   const signUp = (id: string) => send(call, { method: 'POST', url: '/users', body: { ...ada, id } });
   const sendWith = (token: string, method: 'GET' | 'POST', url: string) =>
-    send<Tokens>(call, { method, url, headers: { authorization: `Bearer ${token}` } });
+    send<TokenPair>(call, { method, url, headers: { authorization: `Bearer ${token}` } });
 
   const signUps = await Promise.all([signUp('u1'), signUp('u2')]);
   assert.deepEqual(signUps.map(({ status }) => status).sort(), [201, 409]);
-  const login = await send<Tokens>(call, { method: 'POST', url: '/login', body: ada });
+  const login = await send<TokenPair>(call, { method: 'POST', url: '/login', body: ada });
   assert.deepEqual((await sendWith(login.body.access, 'GET', '/me')).body, { email: ada.email });
   const refresh = await sendWith(login.body.refresh, 'POST', '/refresh');
   assert.equal(refresh.status, 200, 'the refresh fails');
