@@ -60,7 +60,9 @@ describe('a program that was not exercised', () => {
     program(role, [role === 'app' ? 'stopped' : 'succeeded']);
   const absent = (role: ProgramRecord['role']): ProgramRecord => ({ ...connected(role), connectionCount: 0 });
   const faults = [fault({ programs: ['app', 'command'] }), fault({ id: 2, kind: 'app-pause', programs: ['app'] })];
-  const evaluate = (programs: ProgramRecord[], part = {}) => evaluateRun(busyEvidence({ programs, faults, ...part }));
+  const plan = makePlan({ seed: 7, nodes: 3, durationMs: 8_000, faults: ['kill'] });
+  const evaluate = (programs: ProgramRecord[], part = {}) =>
+    evaluateRun(busyEvidence({ plan, programs, faults, ...part }));
 
   test.each([
     [[absent('app')], 'app'],
