@@ -39,6 +39,66 @@ test("the keys of a race come before the kit's work, and an option shows all of 
   expect(message).not.toContain('left out');
 });
 
+test('equal reads of two source lines are both shown, and those of a loop once', async () => {
+  const { message } = await failureOf(async ({ kv }) => {
+    for (let count = 0; count < 3; count++) await kv.get('k');
+    assert.ok(await kv.get('k'));
+  });
+  expect(message.match(/get k → nothing/g)).toHaveLength(2);
+});
+
+test('a transaction whose nested conditions fail is not called ok', async () => {
+  const { message } = await failureOf(async ({ kv }) => {
+    const claim = { compare: [{ key: 'k', exists: false }], success: [{ put: 'k', value: 'mine' }] };
+    for (let count = 0; count < 2; count++) await kv.txn({ success: [{ transaction: claim }] });
+    assert.fail('the end');
+  });
+  expect(message).toMatch(/put k = mine → ok[^]*put k = mine → condition failed/);
+});
+
+test('a worker that closes is not said to register, and the full story has whole responses', async () => {
+  const text = 'x'.repeat(300);
+  const scenario: Scenario = async (world) => {
+    const call = world.service(
+      'mail',
+      (kv) => {
+        const mails = task(kv, 'mails/', { input: z.string() });
+        const worker = mails.work(() => kv.clock.sleep(100));
+        return {
+          async send() {
+            await mails.start('ada');
+            await kv.clock.sleep(50);
+            await worker.close();
+            return { text };
+          },
+        };
+      },
+      { instances: 1 },
+    );
+    await call((mail) => mail.send());
+    await world.settle();
+    assert.fail('the end');
+  };
+  const { message } = await failureOf(scenario, { fullStory: true });
+  expect(message).toContain('stop taking tasks in mails/');
+  expect(message).toContain(`responds with { text: '${text}' }`);
+});
+
+test('a dead letter is shown, however many writes the run has', async () => {
+  const { message } = await failureOf(async (world) => {
+    const call = world.service('mail', (kv) => {
+      const mails = task(kv, 'mails/', { input: z.string(), attempts: 1 });
+      mails.work(() => assert.fail('no such address')).on('error', () => undefined);
+      return { send: () => mails.start('ada', { id: 'welcome' }) };
+    });
+    await call((mail) => mail.send());
+    await world.settle();
+    for (let count = 1; count <= 40; count++) await world.kv.put('k', 'x'.repeat(count));
+    assert.ok(!(await world.kv.get('k')));
+  });
+  expect(message).toMatch(/give up task welcome as a dead letter[^]*less related lines are left out/);
+});
+
 /** The story's lines about a key that gets these values in turn. */
 async function linesAbout(values: readonly (string | Uint8Array)[], fullStory = false): Promise<string[]> {
   const scenario: Scenario = async ({ kv }) => {

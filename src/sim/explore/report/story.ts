@@ -19,7 +19,18 @@ interface Line extends RankedLine {
 }
 
 const textLengthMax = 150;
-const weights = { fault: 1_000, turn: 9, note: 8, failure: 6, write: 6, read: 4, watch: 2, kit: 2, detail: 1 } as const;
+const weights = {
+  fault: 1_000,
+  deadLetter: 24,
+  turn: 9,
+  note: 8,
+  failure: 6,
+  write: 6,
+  read: 4,
+  watch: 2,
+  kit: 2,
+  detail: 1,
+} as const;
 
 /** `errorText` is the error's message, with the values that it compared. Without `isFull`, the story fits on one screen. */
 export function tellStory(outcome: RunOutcome, errorText: string, isFull: boolean): string[] {
@@ -99,14 +110,17 @@ function toResultLine(event: RunEvent, recorded: RecordedRequest, words: Request
   const keys = listOwnKeys(steps, words);
   const isEffective = hasTakenEffect(recorded);
   const ownWeight = isEffective ? weights.write : weights.read;
-  const weight = result instanceof Error ? weights.failure : keys.length > 0 ? ownWeight : weights.kit;
+  // A task that was given up is the only trace of a handler that kept failing.
+  const kitWeight = isEffective && steps.some((step) => names.isDeadLetter(step)) ? weights.deadLetter : weights.kit;
+  const weight = result instanceof Error ? weights.failure : keys.length > 0 ? ownWeight : kitWeight;
   return { event, text, callSite, weight, keys, isWrite: role === 'write', isIdempotent: !isEffective };
 }
 
-/** Drops a line that repeats one of the last few of its host. */
+/** Drops a line that repeats one of the last few of its host. Equal reads of two source lines may be the two sides of a race. */
 function dropRepetitions(lines: readonly Line[]): Line[] {
   const recentTextsByHost = new Map<string, string[]>();
-  return lines.filter(({ event, text, isIdempotent }) => {
+  return lines.filter(({ event, text: body, callSite, isIdempotent }) => {
+    const text = `${body} ${callSite?.lines.join() ?? ''}`;
     const recent = recentTextsByHost.get(event.hostName) ?? [];
     if (isIdempotent === true && recent.includes(text)) return false;
     recentTextsByHost.set(event.hostName, isIdempotent === true ? [...recent.slice(-3), text] : []);

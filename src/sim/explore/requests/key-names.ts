@@ -51,7 +51,7 @@ const queueRules: readonly Rule[] = [
   [/^m\/(.*?)\0.*\/q\//s, 'putStamped', 'send a message to task %'],
   [/^cancel\/(.*)/s, 'put', 'cancel task %'],
   [/^cron\/(.*)/s, 'put', 'update schedule %'],
-  [/^w\//, 'put', 'register as a worker'],
+  [/^w\//, 'put', ({ isClosing }) => (isClosing === true ? 'stop taking tasks' : 'register as a worker')],
 ];
 
 const logRules: readonly Rule[] = [
@@ -86,6 +86,10 @@ export class KeyNames {
     if (log === undefined) return;
     const header = parseHeader(value);
     if ('floor' in header || ('type' in header && 'timeMs' in header)) this.logPrefixes.add(log);
+  }
+
+  isDeadLetter({ verb, key }: Step): boolean {
+    return verb === 'put' && [...this.queuePrefixes].some((prefix) => key.startsWith(`${prefix}dead/`));
   }
 
   /** Returns `undefined` for a key of the user's own. */

@@ -5,6 +5,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { escapeBytes } from '../../../base/escapes.js';
 import type { EngineRequest, EngineResult } from '../../../client/engine/requests.js';
 import { mayWrite, type ClientOperation, type TransactionStep } from '../../../kv/commands.js';
+import { executedSteps } from '../../../kv/operations/transactions/walk.js';
 
 export interface Step {
   /** Such as `put`, `increment`, `get` or `lock`. */
@@ -103,6 +104,12 @@ export function hasSucceeded(request: EngineRequest, result: EngineResult | Kvor
   const [wanted] = flatten(request.operation, true);
   const [made] = failure.flatMap((step) => flatten(step, true));
   return made !== undefined && made.verb !== 'lock' && made.verb === wanted?.verb && made.key === wanted.key;
+}
+
+/** A transaction can succeed and still write nothing, if its writes are in nested transactions whose conditions fail. */
+export function hasSkippedAllWrites(request: EngineRequest, result: EngineResult): boolean {
+  if (result.kind !== 'transacted' || request.kind !== 'transaction') return false;
+  return !executedSteps(request.operation, result.path).some(mayWrite);
 }
 
 export function formatKey(key: ByteString): string {

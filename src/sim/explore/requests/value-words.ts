@@ -13,8 +13,8 @@ interface Value {
   readonly fields: Fields | undefined;
 }
 
-export const valueLengthMax = 48;
-const fullValueLengthMax = 2_000;
+const valueLengthMax = 48;
+export const fullValueLengthMax = 2_000;
 const fieldLengthMax = 28;
 const fieldsShownMax = 4;
 const depthMax = 6;

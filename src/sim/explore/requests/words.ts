@@ -8,8 +8,8 @@ import type { KeyRecord } from '../../../kv/commands.js';
 import { hasTakenEffect, type RecordedRequest, type RunLog } from '../run/events.js';
 import { KeyNames } from './key-names.js';
 import { shorten } from './shorten.js';
-import { formatKey, hasSucceeded, type Step } from './steps.js';
-import { valueLengthMax, ValueWords } from './value-words.js';
+import { formatKey, hasSkippedAllWrites, hasSucceeded, type Step } from './steps.js';
+import { fullValueLengthMax, ValueWords } from './value-words.js';
 
 const stepsShownMax = 3;
 const keyLengthMax = 100;
@@ -75,6 +75,7 @@ export class RequestWords {
       return role === 'read' ? result.code : `${result.code}, outcome ${result.outcome}`;
     if (role !== 'read') {
       if (!hasSucceeded(request, result)) return steps[0]?.verb === 'lock' ? 'taken by another' : 'condition failed';
+      if (hasSkippedAllWrites(request, result)) return 'condition failed';
       // The write of a contender succeeds whether or not another one holds the lock.
       if (steps[0]?.verb === 'lock') return 'in its queue';
       const isIncrement = steps.length === 1 && steps[0]?.verb === 'increment' && result.kind === 'transacted';
@@ -112,7 +113,7 @@ export function describeResponse(value: unknown): string {
   const isPlain = isObject && (Array.isArray(value) || value.constructor?.name === 'Object');
   const isOpaque = isObject && (!isPlain || Object.values(value).some((field) => typeof field === 'function'));
   if (value === undefined || isOpaque) return 'responds';
-  return `responds with ${shorten(inspect(value, { breakLength: Infinity, compact: true, depth: 1 }), valueLengthMax)}`;
+  return `responds with ${shorten(inspect(value, { breakLength: Infinity, compact: true, depth: 1 }), fullValueLengthMax)}`;
 }
 
 function describeRecords(records: readonly KeyRecord[]): string {
