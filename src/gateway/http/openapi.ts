@@ -45,7 +45,7 @@ const commonWriteErrors: Readonly<Record<number, string>> = {
   409: 'The guard does not hold. Nothing was changed.',
   415: 'The body has an unsupported type or encoding.',
   504: 'The write may or may not have been applied. After any other error it was not.',
-  507: 'The disk is full.',
+  507: 'The disk or the quota is full.',
 };
 
 export function buildOpenApiDocument(routes: readonly Route[]): Json {

@@ -96,7 +96,7 @@ export class AccessService {
   }
 
   /**
-   * See `Tokens.watchToken`. The registration ends with the replica, as do the holder's connections and streams.
+   * See `TokenAuthenticator.watchToken`. The registration ends with the replica, as do the holder's connections and streams.
    */
   watchToken(principal: Principal, ended: () => void): () => void {
     return this.currentGate()?.tokens.watchToken(principal, ended) ?? (() => undefined);
