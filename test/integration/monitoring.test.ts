@@ -5,9 +5,11 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { z } from 'zod';
 import { diskBaseBytes, diskBytesPerDataByte } from '../../src/server/resources/disk-sizing.js';
 import { gibibyte } from '../../src/base/settings.js';
 import type { Diagnosis } from '../../src/cli/doctor/diagnosis.js';
+import { log } from '../../src/kit/index.js';
 import { issued } from '../certificates/helpers.js';
 import { startUnhealthyCluster, type UnhealthyCluster } from '../e2e/unhealthy-cluster.js';
 import { blocksOf, readPage, root } from '../e2e/doc-examples.js';
@@ -140,6 +142,9 @@ describeWithProgram('prometheus', 'a Prometheus that scrapes a cluster', (promet
 
   test('has every metric that a rule uses', async () => {
     const used = new Set(rules.flatMap(({ expr }) => expr.match(/\b(kvorum|process|nodejs)_\w+/g) ?? []));
+    // Only a log with a retention has the metrics of one.
+    const orders = log(cluster.client, 'orders/', { Placed: z.number() }, { keepMs: 86_400_000 });
+    await orders.publish({ type: 'Placed', data: 1 });
     // The first request loads the kit, which can take longer than a scrape may.
     expect(await cluster.get(cluster.endpoints[0] ?? '', '/v1/kit/metrics?prefix=emails/')).toContain(
       'kvorum_kit_dead',
