@@ -49,9 +49,9 @@ const scenarios: Readonly<Record<string, readonly [percent: number, shape: Scena
   widowed: [1, leaderKilledWhileStalled],
   lostHistory: [2, lostCommittedEntries],
   otherStates: [1, divergedStateMachines],
-  churn: [8, membershipChurn],
+  churn: [7, membershipChurn],
+  backlogs: [1, writersBesideSlowStores],
   verdicts: [2, faultsUnderVerdicts],
-  backlogs: [2, writersBesideSlowStores],
 };
 
 export const scenarioNames: readonly string[] = Object.keys(scenarios);
