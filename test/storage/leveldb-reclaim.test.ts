@@ -89,6 +89,8 @@ test.each([1, 10])('the space of deleted history does not add up over %i rounds'
     await write(written.map((key) => ({ type: 'put', key, value: Buffer.alloc(valueBytes, key, 'latin1') })));
     await remove(written);
   }
+  // A pass that began on the fake clock and ended on the real one would seem long, and be followed by a long pause.
+  await store.reclaimer.waitForIdle();
   vi.useRealTimers();
   // Less than one round may stay, because that is not worth a compaction.
   await until(async () => (await settledMiB()) < 10, 'a size below 10 MiB', settledMiB);
