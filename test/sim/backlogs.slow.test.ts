@@ -37,7 +37,7 @@ test('a slow leader holds back writes, and a slow follower only falls behind, al
   expect(run(repeat(steadyPlan, 10), followers.slice(0, 1), slowDeletions)).toContain('snapshot installed');
   expect(run(steadyPlan, followers, slowDeletions)).toContain('writes held for deletions');
   expect(run(steadyPlan, followers, slowWrites)).toContain('writes held for followers');
-}, 300_000);
+});
 
 test('nodes that crash with a backlog recover', () => {
   const crashing = plans.filter(({ steady }) => steady === undefined).slice(0, iterations(20, 2));
