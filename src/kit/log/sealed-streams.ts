@@ -17,7 +17,7 @@ export interface StreamEnd {
   readonly isBeingTrimmed: boolean;
 }
 
-/** Reads the end of a stream at one revision. Whoever changes a sealed stream rewrites its seal or deletes its last event. */
+/** Reads the end of a stream at one revision. Every change to a sealed stream rewrites its seal or deletes its last event. */
 export async function readStreamEnd(kv: Kvorum, keys: LogKeys, stream: string, limit: number): Promise<StreamEnd> {
   const sealKey = keys.streamSealKey(stream);
   const { results } = await kv.txn({

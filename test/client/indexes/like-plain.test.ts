@@ -180,7 +180,7 @@ describe('the writes of one id', () => {
     const last = users.put('1', { email: 'c' });
     const setTtl = kv.setTtl.bind(kv);
     vi.spyOn(kv, 'setTtl').mockImplementation((...given) => {
-      calls.push(...upTo(102).map(() => users.delete('2').catch(({ code }) => code)));
+      calls.push(...upTo(10_002).map(() => users.delete('2').catch(({ code }) => code)));
       return setTtl(...given);
     });
     await last;
@@ -294,8 +294,8 @@ describe('the writes of one id', () => {
     await first;
     expect((await last)?.value.email).toBe('ab');
 
-    const queued = upTo(101).map(() => users.delete('1').catch((error: KvorumError) => error.code));
-    const details = { requestsMax: 100, writesWaitingMax: 100, waitingBytesMax: Infinity };
+    const queued = upTo(10_001).map(() => users.delete('1').catch((error: KvorumError) => error.code));
+    const details = { requestsMax: 100, writesWaitingMax: 10_000, waitingBytesMax: Infinity };
     expect(await errorOf(users.delete('1'))).toMatchObject({ code: 'OVERLOADED', outcome: 'none', details });
     await kv.close();
     expect(new Set(await Promise.all(queued))).toEqual(new Set(['CLOSED']));

@@ -6,6 +6,7 @@ import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
 import { withKeyContext } from '../../call-errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
+import { queuedUpdateCallsMax } from '../../engine/limits.js';
 import { refusalError } from '../../engine/failures.js';
 import { waitForTurn, type KeyWaiters } from '../../key-waiters.js';
 import type { CallOptions } from '../../options.js';
@@ -99,10 +100,11 @@ export class WriteQueues {
 
   #checkLimit({ operation, key }: QueuedWrite): void {
     const { requestsMax } = this.#engine.limits;
-    if (this.#waiterCount < requestsMax) return;
-    const message = `${requestsMax} indexed writes of this client are already queued, which is its limit of pending requests; wait for some to finish`;
+    const writesWaitingMax = Math.max(requestsMax, queuedUpdateCallsMax);
+    if (this.#waiterCount < writesWaitingMax) return;
+    const message = `${writesWaitingMax} indexed writes of this client are already queued, which is the limit; wait for some to finish`;
     // Programs may read `waitingBytesMax`, although only the number of waiting writes is limited.
-    const details = { requestsMax, writesWaitingMax: requestsMax, waitingBytesMax: Infinity };
+    const details = { requestsMax, writesWaitingMax, waitingBytesMax: Infinity };
     throw withKeyContext(operation, key, refusalError(message, { details }));
   }
 }

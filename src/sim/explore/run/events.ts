@@ -27,7 +27,7 @@ export interface RecordedRequest extends RequestSteps {
   /** The fault that has hit it. */
   fault?: ExploreFault;
   result?: EngineResult | KvorumError;
-  /** What the partner has returned or thrown, in words. */
+  /** A description of the partner's result or error. */
   partnerResult?: string;
 }
 
