@@ -135,10 +135,10 @@ export class FreeSpaceGuard {
     if (!isLow && !this.wal.isOverQuota) return undefined;
     const { operation } = command;
     if (!operationRules[operation.kind].growsStore(operation) && this.hasLogSpaceForDeletes()) return undefined;
-    const location = isLow
-      ? 'the disk of the leader is nearly full'
-      : 'the log of the leader is at wal.quotaBytes or low on disk space';
-    return new KvorumError('NO_SPACE', `${location}: delete data, free disk space, or raise the quota`);
+    const message = isLow
+      ? 'the disk of the leader is nearly full: free disk space, or delete keys and run kvorum compact'
+      : 'the log of the leader is at wal.quotaBytes or low on disk space: free disk space, or raise that quota';
+    return new KvorumError('NO_SPACE', message);
   }
 
   /** A shortage begins above the low-disk threshold, so that space can return before any write is rejected. */
