@@ -16,7 +16,7 @@ import { parseArgs } from 'node:util';
 import { benchKey } from '../src/cli/bench/keys.js';
 import { measureMemory } from '../src/cli/bench/processes.js';
 import { findFreePorts, LocalCluster } from '../src/local/local-cluster.js';
-import { readSavedPorts } from '../src/cli/commands/dev-directory.js';
+import { readSavedPorts } from '../src/cli/commands/dev/directory.js';
 import { integerParser } from '../src/cli/terminal/options.js';
 import { alignColumns } from '../src/cli/terminal/output.js';
 import type { KvorumClient } from '../src/client/index.js';

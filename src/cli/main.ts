@@ -29,8 +29,8 @@ interface CommandGroup {
 /** The modules that define commands. `cli/terminal/help.ts` orders the commands in the help. */
 const commandGroups: readonly CommandGroup[] = [
   { names: ['--version', '-V'], load: async () => () => undefined },
-  { names: ['start'], load: async () => (await import('./commands/start.js')).addStartCommand },
-  { names: ['dev'], load: async () => (await import('./commands/dev.js')).addDevCommand },
+  { names: ['start'], load: async () => (await import('./commands/start/start.js')).addStartCommand },
+  { names: ['dev'], load: async () => (await import('./commands/dev/dev.js')).addDevCommand },
   {
     names: ['put', 'get', 'delete', 'range', 'count'],
     load: async () => (await import('./commands/keys.js')).addKeyCommands,
@@ -79,9 +79,9 @@ const commandGroups: readonly CommandGroup[] = [
   },
   { names: ['bench'], load: async () => (await import('./commands/bench.js')).addBenchCommand },
   { names: ['sim'], load: async () => (await import('./commands/sim.js')).addSimCommand },
-  { names: ['fault'], load: async () => (await import('./commands/fault.js')).addFaultCommands },
-  { names: ['chaos'], load: async () => (await import('./commands/chaos.js')).addChaosCommand },
-  { names: ['chaos-load'], load: async () => (await import('./commands/chaos-load.js')).addChaosLoadCommand },
+  { names: ['fault'], load: async () => (await import('./commands/dev/fault.js')).addFaultCommands },
+  { names: ['chaos'], load: async () => (await import('./commands/chaos/chaos.js')).addChaosCommand },
+  { names: ['chaos-load'], load: async () => (await import('./commands/chaos/load.js')).addChaosLoadCommand },
 ];
 
 /**

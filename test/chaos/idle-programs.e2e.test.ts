@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import type { ChaosVerdictFile } from '../../src/cli/commands/chaos-output.js';
+import type { ChaosVerdictFile } from '../../src/cli/commands/chaos/output.js';
 import {
   cleanUpAll,
   commandPath,

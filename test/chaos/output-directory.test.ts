@@ -4,8 +4,8 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { verdictToExitCode } from '../../src/cli/commands/chaos.js';
-import { ChaosOutput } from '../../src/cli/commands/chaos-output.js';
+import { verdictToExitCode } from '../../src/cli/commands/chaos/chaos.js';
+import { ChaosOutput } from '../../src/cli/commands/chaos/output.js';
 import { exitCodes } from '../../src/cli/terminal/exit-codes.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
 import { until } from '../waiting.js';

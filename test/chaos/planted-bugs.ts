@@ -2,7 +2,7 @@
 
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ChaosVerdictFile } from '../../src/cli/commands/chaos-output.js';
+import type { ChaosVerdictFile } from '../../src/cli/commands/chaos/output.js';
 import { root } from '../e2e/doc-examples.js';
 import { startProgram, temporaryDirectory } from '../e2e/processes.js';
 

@@ -9,8 +9,8 @@ import { checkProgram } from '../../src/chaos/program-check.js';
 import type { ProgramProcess, ProgramRecord } from '../../src/chaos/programs.js';
 import { renderReport } from '../../src/chaos/report/report.js';
 import { evaluateRun } from '../../src/chaos/verdict.js';
-import { defaultFaultsFor, formatRepeatCommand } from '../../src/cli/commands/chaos-settings.js';
-import { parseFaults, verdictToExitCode } from '../../src/cli/commands/chaos.js';
+import { defaultFaultsFor, formatRepeatCommand } from '../../src/cli/commands/chaos/settings.js';
+import { parseFaults, verdictToExitCode } from '../../src/cli/commands/chaos/chaos.js';
 import { ClusterView } from '../../src/server/cluster/cluster-view.js';
 import { busyEvidence, evidence, fault, loadFromNs, staleOperations } from './evidence.js';
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { SizeScan } from '../../src/cli/commands/du.js';
-import { PrefixSizes } from '../../src/server/resources/prefix-sizes.js';
+import { PrefixSizes } from '../../src/cli/prefix-sizes.js';
 
 const options = { prefix: '', separator: '/', depth: 2, limit: 3 };
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 
-const moduleUrl = new URL('../../dist/cli/commands/forced-exit.js', import.meta.url).href;
+const moduleUrl = new URL('../../dist/cli/commands/start/forced-exit.js', import.meta.url).href;
 const outputUrl = new URL('../../dist/cli/terminal/output.js', import.meta.url).href;
 
 /** Runs `statement` and exits with `code`. Returns the exit code and the signal. */

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { choosePorts } from '../../src/cli/commands/dev.js';
+import { choosePorts } from '../../src/cli/commands/dev/dev.js';
 import { parseAddresses, parseEndpoints } from '../../src/cli/terminal/endpoints.js';
 import { exitCodeForError, UsageError } from '../../src/cli/terminal/exit-codes.js';
 import { errorFromResponse } from '../../src/client/engine/retry-policy.js';

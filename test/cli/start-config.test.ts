@@ -8,8 +8,8 @@ import {
   correctMemberAddress,
   ignoredJoinFlagsWarning,
   type AddressCorrectionContext,
-} from '../../src/cli/commands/join-retry.js';
-import { resolveStartConfig, type StartConfigFlags } from '../../src/cli/commands/start-config.js';
+} from '../../src/cli/commands/start/join-retry.js';
+import { resolveStartConfig, type StartConfigFlags } from '../../src/cli/commands/start/config.js';
 import { KvorumError } from '../../src/client/index.js';
 import type { LocalMember } from '../../src/server/lifecycle/join.js';
 

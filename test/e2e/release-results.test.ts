@@ -136,7 +136,7 @@ test("the seeds depend on the simulator's modules, including its worker, and on 
   const inputs = String(execFileSync('bash', ['-c', script], { cwd: root })).split('\n');
   const used = ['src/raft/raft.ts', 'src/client/engine/engine.ts', 'src/cli/sim/worker.ts', 'package*.json'];
   expect(inputs).toEqual(expect.arrayContaining(used));
-  for (const unused of ['.', 'src', 'src/cli/commands/chaos.ts', 'src/cli/commands/forced-exit.ts'])
+  for (const unused of ['.', 'src', 'src/cli/commands/chaos/chaos.ts', 'src/cli/commands/start/forced-exit.ts'])
     expect(inputs).not.toContain(unused);
 });
 

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { formatCommand } from '../../src/chaos/format.js';
-import type * as Session from '../../src/cli/commands/chaos-session.js';
+import type * as Session from '../../src/cli/commands/chaos/session.js';
 import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
 import { buildLibrary } from '../integration/system-calls/injector.js';
 import { buildOf, previousRelease, releases } from '../upgrade/builds.js';
@@ -68,7 +68,7 @@ async function run({ isShort, seed, out, mutant }: ReturnType<typeof parseOption
     timeoutMs: waitMsMax,
   };
   // The session starts the nodes and load processes of the package that it is loaded from.
-  const sessionUrl = pathToFileURL(join(build, 'dist/cli/commands/chaos-session.js')).href;
+  const sessionUrl = pathToFileURL(join(build, 'dist/cli/commands/chaos/session.js')).href;
   const { runChaosSession } = (await import(sessionUrl)) as typeof Session;
   // One of the four clients uses the HTTP API.
   const sizes = { seconds: form.durationMs / 1_000, nodes: nodeIds.length, clients: 4, keys: 4 };

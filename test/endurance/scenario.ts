@@ -7,7 +7,7 @@ import type { UnexpectedExit } from '../../src/chaos/control.js';
 import type { ChaosPlan } from '../../src/chaos/plan.js';
 import { finalReadClientId, type ChaosEvidence } from '../../src/chaos/run.js';
 import type { ScenarioContext } from '../../src/chaos/scenario.js';
-import type { CheckedScenario } from '../../src/cli/commands/chaos-settings.js';
+import type { CheckedScenario } from '../../src/cli/commands/chaos/settings.js';
 import type { NodeLaunch } from '../../src/local/local-cluster.js';
 import type { NodeEventKind } from '../../src/server/events.js';
 import { Backups } from './backups.js';

@@ -8,7 +8,9 @@ export const deploymentMutants: readonly Mutant[] = [
   {
     id: 'DEP1',
     name: 'a node that cannot read its token file goes on to bootstrap',
-    edits: [{ file: 'cli/commands/join-token-file.ts', find: "code === 'ENOENT'", replace: 'code !== undefined' }],
+    edits: [
+      { file: 'cli/commands/start/join-token-file.ts', find: "code === 'ENOENT'", replace: 'code !== undefined' },
+    ],
     test: { file, name: 'an unusable token file is an error, not a bootstrap' },
   },
   {

@@ -114,7 +114,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'cli/commands/start-config.ts',
+        file: 'cli/commands/start/config.ts',
         find: 'known === undefined && flags.join === undefined',
         replace: "name === ''",
       },

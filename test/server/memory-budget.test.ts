@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { gibibyte, mebibyte } from '../../src/base/settings.js';
-import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
+import { resolveStartConfig } from '../../src/cli/commands/start/config.js';
 import { parseSize } from '../../src/cli/terminal/options.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { bytesMaxByPart } from '../../src/server/config/memory-budget.js';

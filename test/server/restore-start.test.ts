@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterAll, expect, test } from 'vitest';
-import { resolveStartConfig } from '../../src/cli/commands/start-config.js';
+import { resolveStartConfig } from '../../src/cli/commands/start/config.js';
 import { openBackupFile } from '../../src/server/backup/file.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
 import { startServer } from '../../src/embedded/index.js';

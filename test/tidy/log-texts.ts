@@ -4,7 +4,7 @@
 import ts from 'typescript';
 import { locationOf, visit, type Source } from './sources.js';
 
-const directories = ['src/sim/', 'src/chaos/', 'src/cli/sim/', 'src/cli/commands/chaos', 'src/cli/commands/sim'];
+const directories = ['src/sim/', 'src/chaos/', 'src/cli/sim/', 'src/cli/commands/chaos/', 'src/cli/commands/sim'];
 
 /** Identifiers that hold log text. */
 const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);

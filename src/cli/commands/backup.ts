@@ -12,7 +12,7 @@ import { UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { addClientFlags, fileOption, parseNonEmpty, withClient, type ClientFlags } from '../terminal/options.js';
 import { failOnStdoutWriteError } from '../terminal/output.js';
-import { initialAccessOption, readInitialAccess } from './initial-access.js';
+import { initialAccessOption, readInitialAccess } from './start/initial-access.js';
 
 export function addBackupCommands(program: Command): void {
   const backup = program.command('backup').description('save, verify, inspect and restore backups');

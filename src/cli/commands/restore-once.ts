@@ -11,7 +11,7 @@ import { syncDirectory } from '../../server/backup/backup-directory.js';
 import type { ClusterConfig } from '../../server/config/cluster-file.js';
 import { readLocalMemberAt } from '../../server/local-data-dir.js';
 import { httpOptionsFromFlags } from './doctor.js';
-import { joinFromTokenFile } from './join-token-file.js';
+import { joinFromTokenFile } from './start/join-token-file.js';
 import { HttpStatusError, NodeHttpClient, type HttpOptions } from '../doctor/node-http.js';
 import { isBootstrapping } from '../doctor/observation.js';
 import { MetricSamples } from '../doctor/samples.js';

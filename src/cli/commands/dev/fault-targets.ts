@@ -1,7 +1,7 @@
 // Chooses the nodes that a fault of `kvorum fault` applies to. No side effects.
 
-import type { Fault } from '../../gateway/console/local-server.js';
-import { UsageError } from '../terminal/exit-codes.js';
+import type { Fault } from '../../../gateway/console/local-server.js';
+import { UsageError } from '../../terminal/exit-codes.js';
 import type { DevState, NodeStateSample } from './dev-faults.js';
 
 /**

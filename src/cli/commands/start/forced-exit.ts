@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { flushOutput } from '../terminal/output.js';
+import { flushOutput } from '../../terminal/output.js';
 
 const killDelayMs = 1_000;
 /** Polls are counted instead of time, so that a pause of the process does not make a file call look hung. */

@@ -1,9 +1,9 @@
 // Monitors the cluster of `kvorum dev`. Reports the leader after a node exits, when a restarted node has
 // caught up, and when the majority is lost.
 
-import { KvorumError, type ClusterStatus, type KvorumClient } from '../../client/index.js';
-import type { LocalCluster } from '../../local/local-cluster.js';
-import { hasNodeName } from '../../wire/node-id.js';
+import { KvorumError, type ClusterStatus, type KvorumClient } from '../../../client/index.js';
+import type { LocalCluster } from '../../../local/local-cluster.js';
+import { hasNodeName } from '../../../wire/node-id.js';
 
 const pollMs = 50;
 const callTimeoutMs = 1_000;

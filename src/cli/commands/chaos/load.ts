@@ -2,11 +2,11 @@
 // parent it exits immediately.
 
 import type { Command } from 'commander';
-import { assertNever } from '../../base/assert.js';
-import { LoadGenerator } from '../../chaos/load/load.js';
-import type { LoadCommand, LoadReport } from '../../chaos/load/messages.js';
-import { loadCommandName } from '../../chaos/runner/processes.js';
-import { UsageError } from '../terminal/exit-codes.js';
+import { assertNever } from '../../../base/assert.js';
+import { LoadGenerator } from '../../../chaos/load/load.js';
+import type { LoadCommand, LoadReport } from '../../../chaos/load/messages.js';
+import { loadCommandName } from '../../../chaos/runner/processes.js';
+import { UsageError } from '../../terminal/exit-codes.js';
 
 export function addChaosLoadCommand(program: Command): void {
   program.command(loadCommandName, { hidden: true }).action(runLoadProcess);

@@ -4,32 +4,32 @@
 import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { join, sep } from 'node:path';
-import { formatCount } from '../../chaos/format.js';
-import { connect, type KvorumClient } from '../../client/index.js';
-import type { DevRaftStatus } from '../../gateway/console/dev-link.js';
-import type { LocalConsole } from '../../gateway/console/local-server.js';
-import { membersMax } from '../../server/config/node-config.js';
-import { escapeControls } from '../../base/escapes.js';
-import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { exportLine } from '../terminal/export-line.js';
-import { makeDirectory } from '../terminal/directories.js';
-import { ignoreInGit } from '../terminal/git-ignore.js';
-import { LocalCluster, findPortInUse, type NodeExit } from '../../local/local-cluster.js';
-import { ensureLocalCertificates } from '../certificates/local.js';
-import { controlFileName, defaultDevDirectory, removeControlFile, writeControlFile } from './dev-control-file.js';
-import { readSavedPorts, hasSavedCertificates } from './dev-directory.js';
-import { formatLogLine } from '../../local/log-lines.js';
-import { defaultDevPort } from '../terminal/endpoints.js';
-import { integerParser } from '../terminal/options.js';
-import { colorize, printMessage, writeLine } from '../terminal/output.js';
-import { cliScriptPath, displayPath } from '../../local/paths.js';
-import { startPeerProxies, type PeerProxies } from '../../local/peer-proxies.js';
-import { onParentExit } from '../terminal/parent-exit.js';
-import { Progress } from '../terminal/progress.js';
+import { formatCount } from '../../../chaos/format.js';
+import { connect, type KvorumClient } from '../../../client/index.js';
+import type { DevRaftStatus } from '../../../gateway/console/dev-link.js';
+import type { LocalConsole } from '../../../gateway/console/local-server.js';
+import { membersMax } from '../../../server/config/node-config.js';
+import { escapeControls } from '../../../base/escapes.js';
+import { exitCodes, UsageError } from '../../terminal/exit-codes.js';
+import { exportLine } from '../../terminal/export-line.js';
+import { makeDirectory } from '../../terminal/directories.js';
+import { ignoreInGit } from '../../terminal/git-ignore.js';
+import { LocalCluster, findPortInUse, type NodeExit } from '../../../local/local-cluster.js';
+import { ensureLocalCertificates } from '../../certificates/local.js';
+import { controlFileName, defaultDevDirectory, removeControlFile, writeControlFile } from './control-file.js';
+import { readSavedPorts, hasSavedCertificates } from './directory.js';
+import { formatLogLine } from '../../../local/log-lines.js';
+import { defaultDevPort } from '../../terminal/endpoints.js';
+import { integerParser } from '../../terminal/options.js';
+import { colorize, printMessage, writeLine } from '../../terminal/output.js';
+import { cliScriptPath, displayPath } from '../../../local/paths.js';
+import { startPeerProxies, type PeerProxies } from '../../../local/peer-proxies.js';
+import { onParentExit } from '../../terminal/parent-exit.js';
+import { Progress } from '../../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
-import { DevMonitor, formatSecondsSince, describeFaultTolerance } from './dev-monitor.js';
-import { roundTripOption } from './round-trip-option.js';
-import { assessHealth, statusLines } from './status.js';
+import { DevMonitor, formatSecondsSince, describeFaultTolerance } from './monitor.js';
+import { roundTripOption } from '../round-trip-option.js';
+import { assessHealth, statusLines } from '../status.js';
 
 /** Offset of the ports that are suggested when one is in use. */
 const suggestedPortOffset = 100;
@@ -218,7 +218,7 @@ class DevSession {
    * because a browser has no client certificate.
    */
   private async serveConsole(): Promise<LocalConsole> {
-    const { startLocalConsole } = await import('../../gateway/console/local-server.js');
+    const { startLocalConsole } = await import('../../../gateway/console/local-server.js');
     const { endpoints, tls } = this.cluster;
     const hosts = endpoints.flatMap((address) => [address, address.replace('127.0.0.1', 'localhost')]);
     return startLocalConsole({

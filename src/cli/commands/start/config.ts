@@ -4,14 +4,14 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError } from 'commander';
-import { KvorumError, type KvorumClient } from '../../client/index.js';
-import type { ClusterConfig } from '../../server/config/cluster-file.js';
-import type { RunningServer, ServerOptions } from '../../server/server.js';
-import { showCatchUp, type CatchUpSample } from '../terminal/catch-up.js';
-import { parseEndpoints } from '../terminal/endpoints.js';
-import { UsageError } from '../terminal/exit-codes.js';
-import { withClient, type ClientFlags } from '../terminal/options.js';
-import { printMessage } from '../terminal/output.js';
+import { KvorumError, type KvorumClient } from '../../../client/index.js';
+import type { ClusterConfig } from '../../../server/config/cluster-file.js';
+import type { RunningServer, ServerOptions } from '../../../server/server.js';
+import { showCatchUp, type CatchUpSample } from '../../terminal/catch-up.js';
+import { parseEndpoints } from '../../terminal/endpoints.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { withClient, type ClientFlags } from '../../terminal/options.js';
+import { printMessage } from '../../terminal/output.js';
 import { correctMemberAddress, ignoredJoinFlagsWarning } from './join-retry.js';
 import { joinFromTokenFile } from './join-token-file.js';
 
@@ -58,7 +58,7 @@ export interface StartConfig {
 export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
   checkFlags(flags);
   const { readLocalMemberAt: localMemberAt, readLocalAddressAt: localAddressAt } =
-    await import('../../server/local-data-dir.js');
+    await import('../../../server/local-data-dir.js');
   const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
   const known = dataDirectory === undefined ? undefined : localMemberAt(dataDirectory);
   const name = flags.node ?? known?.name;
@@ -67,7 +67,7 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
       'cannot determine which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member; to try a local cluster, run kvorum dev',
     );
   }
-  const { loadClusterFile, parseClusterConfig } = await import('../../server/config/cluster-file.js');
+  const { loadClusterFile, parseClusterConfig } = await import('../../../server/config/cluster-file.js');
   // A join may be retried with a corrected cluster file, which need not list the other members.
   const isJoining = flags.join !== undefined && known?.role === 'newcomer';
   const addresses = flags.addresses ?? (isJoining ? 'logged' : undefined);
@@ -233,7 +233,7 @@ async function buildJoinOptions(
   endpoint: string,
   signal: AbortSignal,
 ): Promise<ServerOptions['join']> {
-  const { parseJoinToken: readToken } = await import('../../server/members/token.js');
+  const { parseJoinToken: readToken } = await import('../../../server/members/token.js');
   const isLearner = flags.learner ?? false;
   const client = buildJoinClientFlags(endpoint);
   return {

@@ -1,8 +1,8 @@
 // Rejects a missing program of `kvorum chaos` before a cluster is started for it.
 
 import { spawnSync } from 'node:child_process';
-import type { ProgramSettings } from '../../chaos/programs.js';
-import { UsageError } from '../terminal/exit-codes.js';
+import type { ProgramSettings } from '../../../chaos/programs.js';
+import { UsageError } from '../../terminal/exit-codes.js';
 
 /** The first word of a shell command, if the shell takes it literally. */
 const literalCommandPattern = /^\s*([\w./+-]+)(?:\s+(?![\s(])|$)/;

@@ -1,8 +1,8 @@
 // Finds the fault controls of a running `kvorum dev`, and calls them for `kvorum fault`.
 
-import type { Fault } from '../../gateway/console/local-server.js';
-import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
-import { isLocalOrigin, readControlFile, type DevControlEndpoint } from './dev-control-file.js';
+import type { Fault } from '../../../gateway/console/local-server.js';
+import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
+import { isLocalOrigin, readControlFile, type DevControlEndpoint } from './control-file.js';
 import type { DevState } from './dev-faults.js';
 
 /** A paused node accepts connections but never responds. */

@@ -2,8 +2,8 @@
 
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { caFilePaths, defaultCertDirectory } from '../../certificates/file-names.js';
-import { UsageError } from '../terminal/exit-codes.js';
+import { caFilePaths, defaultCertDirectory } from '../../../certificates/file-names.js';
+import { UsageError } from '../../terminal/exit-codes.js';
 
 /** Whether the cluster in the directory has certificates. */
 export function hasSavedCertificates(directory: string): boolean {

@@ -1,25 +1,25 @@
 // `kvorum start`: runs one node in this process until a signal or a fatal error stops it.
 
 import { Option, type Command } from 'commander';
-import { KvorumError } from '../../client/index.js';
+import { KvorumError } from '../../../client/index.js';
 import { isatty } from 'node:tty';
-import type { startServer as StartServer } from '../../embedded/start.js';
-import type { RestoreSource } from '../../server/backup/restore-source.js';
-import type { AuditConfig } from '../../server/config/audit.js';
-import type { ClusterConfig } from '../../server/config/cluster-file.js';
-import { priorityMax } from '../../server/config/priority.js';
-import type { RunningServer } from '../../server/server.js';
-import { limitBufferPool } from '../../server/resources/buffer-pool.js';
-import { limitHeapGrowth } from '../../server/resources/heap-growth.js';
-import { readOpenFileLimit, describeLowFileLimit } from '../../server/resources/open-files.js';
-import { escapeControls } from '../../base/escapes.js';
-import { exitCodeForError, exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { integerParser, parseSize } from '../terminal/options.js';
-import { printMessage } from '../terminal/output.js';
+import type { startServer as StartServer } from '../../../embedded/start.js';
+import type { RestoreSource } from '../../../server/backup/restore-source.js';
+import type { AuditConfig } from '../../../server/config/audit.js';
+import type { ClusterConfig } from '../../../server/config/cluster-file.js';
+import { priorityMax } from '../../../server/config/priority.js';
+import type { RunningServer } from '../../../server/server.js';
+import { limitBufferPool } from '../../../server/resources/buffer-pool.js';
+import { limitHeapGrowth } from '../../../server/resources/heap-growth.js';
+import { readOpenFileLimit, describeLowFileLimit } from '../../../server/resources/open-files.js';
+import { escapeControls } from '../../../base/escapes.js';
+import { exitCodeForError, exitCodes, UsageError } from '../../terminal/exit-codes.js';
+import { integerParser, parseSize } from '../../terminal/options.js';
+import { printMessage } from '../../terminal/output.js';
 import { exitDespiteFileCalls, flushAndForceExit, forceExit } from './forced-exit.js';
 import { initialAccessOption, loadInitialAccess } from './initial-access.js';
-import { addBackupFlags, backupConfigFromFlags, checkRestoreFlags, type BackupFlags } from './start-backup.js';
-import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './start-config.js';
+import { addBackupFlags, backupConfigFromFlags, checkRestoreFlags, type BackupFlags } from './backup-flags.js';
+import { superviseJoin, resolveStartConfig, type StartConfigFlags } from './config.js';
 
 const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const;
 
@@ -191,9 +191,9 @@ async function openRestoreFlagFile(
   const { restore } = flags;
   if (restore === undefined) return undefined;
   // Check before reading what may be a large file.
-  (await import('../../server/backup/restore-node.js')).checkMayRestore(name, members);
-  (await import('../../server/local-data-dir.js')).checkNotMemberDirectoryAt(dataDirectory);
-  const { openRestoreSource } = await import('../backups/restore-source.js');
+  (await import('../../../server/backup/restore-node.js')).checkMayRestore(name, members);
+  (await import('../../../server/local-data-dir.js')).checkNotMemberDirectoryAt(dataDirectory);
+  const { openRestoreSource } = await import('../../backups/restore-source.js');
   return openRestoreSource([restore], dataDirectory, flags, signal);
 }
 
@@ -224,7 +224,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
   const enableReloads = reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
-  const { limitMappingsToMemory } = await import('../../server/resources/table-mappings.js');
+  const { limitMappingsToMemory } = await import('../../../server/resources/table-mappings.js');
   limitMappingsToMemory(cluster.node.memory.budgetBytes);
   let source: RestoreSource | undefined;
   try {
@@ -281,7 +281,7 @@ function reportListening(name: string, dataDirectory: string, { listen, address 
 
 async function reportRestore(name: string, source: RestoreSource): Promise<void> {
   printMessage(`kvorum ${name} restored ${source.path} as a new cluster`);
-  (await import('../backups/restore-source.js')).printRestoreNotes(source);
+  (await import('../../backups/restore-source.js')).printRestoreNotes(source);
 }
 
 function reportFatal(error: Error, name: string, { joinTokenFile }: StartFlags): void {
@@ -344,15 +344,15 @@ function waitForStopSignal(): Promise<void> {
  * import would need more than `startupFileLimitMin` file descriptors.
  */
 async function loadServer(devOrigin: string | undefined): Promise<{ startServer: typeof StartServer }> {
-  await import('../../server/replica/replica.js');
-  await import('../../server/services.js');
-  await import('../../server/listeners.js');
-  await import('../../server/node.js');
-  await import('../../server/server.js');
-  await import('../../gateway/gateway.js');
-  const server = await import('../../embedded/start.js');
+  await import('../../../server/replica/replica.js');
+  await import('../../../server/services.js');
+  await import('../../../server/listeners.js');
+  await import('../../../server/node.js');
+  await import('../../../server/server.js');
+  await import('../../../gateway/gateway.js');
+  const server = await import('../../../embedded/start.js');
   if (devOrigin === undefined) return server;
   if (process.send === undefined) throw new UsageError('--dev-origin is only for the nodes of kvorum dev');
-  const { createDevExtension: devExtension } = await import('../../gateway/console/dev-link.js');
+  const { createDevExtension: devExtension } = await import('../../../gateway/console/dev-link.js');
   return { startServer: (options) => server.startWithAdapters(options, devExtension(devOrigin)) };
 }

@@ -1,6 +1,6 @@
 // The settings of one chaos run, and the command line that repeats it.
 
-import { formatCommand } from '../../chaos/format.js';
+import { formatCommand } from '../../../chaos/format.js';
 import {
   appFaults,
   clientSideFaults,
@@ -8,12 +8,12 @@ import {
   storageFaults,
   tlsFaults,
   type FaultName,
-} from '../../chaos/plan.js';
-import type { ProgramSettings } from '../../chaos/programs.js';
-import type { ChaosEvidence } from '../../chaos/run.js';
-import type { ChaosScenario } from '../../chaos/scenario.js';
-import type { Check } from '../../chaos/verdict.js';
-import type { TlsOptions } from '../../client/index.js';
+} from '../../../chaos/plan.js';
+import type { ProgramSettings } from '../../../chaos/programs.js';
+import type { ChaosEvidence } from '../../../chaos/run.js';
+import type { ChaosScenario } from '../../../chaos/scenario.js';
+import type { Check } from '../../../chaos/verdict.js';
+import type { TlsOptions } from '../../../client/index.js';
 
 export interface CheckedScenario extends ChaosScenario {
   /** Returns more checks, and more sections for the report. The nodes have stopped, and their data still exists. */

@@ -1,11 +1,11 @@
 // The flags of `kvorum start` for scheduled backups, and those that accompany `--restore`.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { BackupConfig } from '../../server/config/backup.js';
-import { identityOption, recipientOption, type IdentityFlags } from '../backups/key-options.js';
-import { addRestoreMomentFlags, type RestoreMomentFlags } from '../backups/moment-options.js';
-import { UsageError } from '../terminal/exit-codes.js';
-import { parseDuration } from '../terminal/options.js';
+import type { BackupConfig } from '../../../server/config/backup.js';
+import { identityOption, recipientOption, type IdentityFlags } from '../../backups/key-options.js';
+import { addRestoreMomentFlags, type RestoreMomentFlags } from '../../backups/moment-options.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { parseDuration } from '../../terminal/options.js';
 
 export interface BackupFlags extends IdentityFlags, RestoreMomentFlags {
   readonly restore?: string;

@@ -3,12 +3,12 @@
 
 import { Option, type Command } from 'commander';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Fault } from '../../gateway/console/local-server.js';
-import { defaultDevPort, parseEndpoints } from '../terminal/endpoints.js';
-import { NonZeroResultError } from '../terminal/exit-codes.js';
-import { timeoutOption } from '../terminal/options.js';
-import { writeJson, writeLine } from '../terminal/output.js';
-import { defaultDevDirectory, type DevControlEndpoint } from './dev-control-file.js';
+import type { Fault } from '../../../gateway/console/local-server.js';
+import { defaultDevPort, parseEndpoints } from '../../terminal/endpoints.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { timeoutOption } from '../../terminal/options.js';
+import { writeJson, writeLine } from '../../terminal/output.js';
+import { defaultDevDirectory, type DevControlEndpoint } from './control-file.js';
 import type { DevState, NodeStateSample } from './dev-faults.js';
 import { sendControlRequest, findControlEndpoint, type DevClusterLocation } from './fault-controls.js';
 import { chooseTargets } from './fault-targets.js';

@@ -2,9 +2,9 @@
 // replacement. The operator's only step to admit an empty node is to put a token in its file.
 
 import { readFileSync } from 'node:fs';
-import { KvorumError } from '../../client/index.js';
-import type { ClusterConfig } from '../../server/config/cluster-file.js';
-import { UsageError } from '../terminal/exit-codes.js';
+import { KvorumError } from '../../../client/index.js';
+import type { ClusterConfig } from '../../../server/config/cluster-file.js';
+import { UsageError } from '../../terminal/exit-codes.js';
 
 /** The equivalent of `--join`, `--token` and `--replace`. */
 export interface JoinFlagsFromTokenFile {
@@ -24,7 +24,7 @@ export async function joinFromTokenFile(
 ): Promise<JoinFlagsFromTokenFile | undefined> {
   const token = readTokenFile(path);
   if (token === '') return undefined;
-  const { parseJoinToken: readToken } = await import('../../server/members/token.js');
+  const { parseJoinToken: readToken } = await import('../../../server/members/token.js');
   try {
     readToken(token);
   } catch (error) {

@@ -1,9 +1,9 @@
 // Handles `kvorum start --join` on a data directory that has joined before: registers a corrected address, and
 // warns about flags that can no longer take effect.
 
-import { KvorumError, type KvorumClient } from '../../client/index.js';
-import type { LocalMember } from '../../server/lifecycle/join.js';
-import type { RunningServer } from '../../server/server.js';
+import { KvorumError, type KvorumClient } from '../../../client/index.js';
+import type { LocalMember } from '../../../server/lifecycle/join.js';
+import type { RunningServer } from '../../../server/server.js';
 
 const pollMs = 100;
 
@@ -61,7 +61,7 @@ export async function ignoredJoinFlagsWarning(
   directory: LocalMember,
   { replace: replaces, learner: isLearner = false }: { readonly replace?: string; readonly learner?: boolean },
 ): Promise<string | undefined> {
-  const { describeJoinMismatch } = await import('../../server/members/join-retry.js');
+  const { describeJoinMismatch } = await import('../../../server/members/join-retry.js');
   const fact = describeJoinMismatch(directory, { replaces, isLearner });
   if (fact === undefined) return undefined;
   return `warning: ${fact}, and the new options were ignored: use kvorum member replace, promote or remove to change it`;

@@ -5,15 +5,15 @@
 import { createWriteStream, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import type { WriteStream } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { FaultRecord } from '../../chaos/faults/injector.js';
-import type { OrderRecord } from '../../chaos/order-check.js';
-import type { ChaosPlan } from '../../chaos/plan.js';
-import { computeStats, type ChaosStats } from '../../chaos/report/stats.js';
-import { renderReport } from '../../chaos/report/report.js';
-import type { ChaosEvidence } from '../../chaos/run.js';
-import type { Check, Verdict } from '../../chaos/verdict.js';
-import type { Coverage } from '../../chaos/coverage.js';
-import { describeExercise, type ProgramExposure } from '../../chaos/program-check.js';
+import type { FaultRecord } from '../../../chaos/faults/injector.js';
+import type { OrderRecord } from '../../../chaos/order-check.js';
+import type { ChaosPlan } from '../../../chaos/plan.js';
+import { computeStats, type ChaosStats } from '../../../chaos/report/stats.js';
+import { renderReport } from '../../../chaos/report/report.js';
+import type { ChaosEvidence } from '../../../chaos/run.js';
+import type { Check, Verdict } from '../../../chaos/verdict.js';
+import type { Coverage } from '../../../chaos/coverage.js';
+import { describeExercise, type ProgramExposure } from '../../../chaos/program-check.js';
 import {
   formatCommand,
   formatCount,
@@ -21,13 +21,13 @@ import {
   formatNumber,
   formatElapsedTime,
   formatPercent,
-} from '../../chaos/format.js';
-import { formatHistory, type HistoryOperation } from '../../sim/history/file.js';
-import { escapeControls } from '../../base/escapes.js';
-import { UsageError } from '../terminal/exit-codes.js';
-import { makeDirectory } from '../terminal/directories.js';
-import { colorize } from '../terminal/output.js';
-import { displayPath } from '../../local/paths.js';
+} from '../../../chaos/format.js';
+import { formatHistory, type HistoryOperation } from '../../../sim/history/file.js';
+import { escapeControls } from '../../../base/escapes.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { makeDirectory } from '../../terminal/directories.js';
+import { colorize } from '../../terminal/output.js';
+import { displayPath } from '../../../local/paths.js';
 
 /** The content of verdict.json, which `--json` also prints. */
 export interface ChaosVerdictFile {

@@ -2,30 +2,30 @@
 // leaves a directory with the history, faults, logs and report, and never leaves a process running.
 
 import { join } from 'node:path';
-import { escapeControls } from '../../base/escapes.js';
-import { formatCount } from '../../chaos/format.js';
-import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../chaos/links.js';
-import type { ObservedNode } from '../../chaos/observer.js';
-import { makePlan, type ChaosPlan } from '../../chaos/plan.js';
-import { makeProgramPlan } from '../../chaos/program-plan.js';
-import { appId, checkProgramId, programIdsWithOwnLinks, type ProgramSettings } from '../../chaos/programs.js';
-import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../chaos/run.js';
-import { MirrorRunner } from '../../chaos/runner/mirroring.js';
-import { ChaosProcesses, launchLoad, type CertificateTools } from '../../chaos/runner/processes.js';
-import { UserPrograms } from '../../chaos/runner/programs.js';
-import { makeThoroughPlan } from '../../chaos/thorough-plan.js';
-import { evaluateRun, type Verdict } from '../../chaos/verdict.js';
-import { connect } from '../../client/index.js';
-import { findFreePorts, findPortInUse } from '../../local/local-cluster.js';
-import { ensureLocalCertificates } from '../certificates/local.js';
-import { renewCertificates } from '../certificates/renewal.js';
-import { findNextRotationStep, runRotationStep } from '../certificates/rotation.js';
-import { UsageError } from '../terminal/exit-codes.js';
-import { connectionEnvVariables } from '../terminal/options.js';
-import { colorize, printMessage } from '../terminal/output.js';
-import { progressBar, Progress } from '../terminal/progress.js';
-import { ChaosOutput, type ChaosVerdictFile } from './chaos-output.js';
-import { formatRepeatCommand, type ChaosSettings } from './chaos-settings.js';
+import { escapeControls } from '../../../base/escapes.js';
+import { formatCount } from '../../../chaos/format.js';
+import { wildcardDialerId, sharedProgramDialerId, ProxiedLinks } from '../../../chaos/links.js';
+import type { ObservedNode } from '../../../chaos/observer.js';
+import { makePlan, type ChaosPlan } from '../../../chaos/plan.js';
+import { makeProgramPlan } from '../../../chaos/program-plan.js';
+import { appId, checkProgramId, programIdsWithOwnLinks, type ProgramSettings } from '../../../chaos/programs.js';
+import { ChaosRun, type ChaosEvidence, type ChaosOptions } from '../../../chaos/run.js';
+import { MirrorRunner } from '../../../chaos/runner/mirroring.js';
+import { ChaosProcesses, launchLoad, type CertificateTools } from '../../../chaos/runner/processes.js';
+import { UserPrograms } from '../../../chaos/runner/programs.js';
+import { makeThoroughPlan } from '../../../chaos/thorough-plan.js';
+import { evaluateRun, type Verdict } from '../../../chaos/verdict.js';
+import { connect } from '../../../client/index.js';
+import { findFreePorts, findPortInUse } from '../../../local/local-cluster.js';
+import { ensureLocalCertificates } from '../../certificates/local.js';
+import { renewCertificates } from '../../certificates/renewal.js';
+import { findNextRotationStep, runRotationStep } from '../../certificates/rotation.js';
+import { UsageError } from '../../terminal/exit-codes.js';
+import { connectionEnvVariables } from '../../terminal/options.js';
+import { colorize, printMessage } from '../../terminal/output.js';
+import { progressBar, Progress } from '../../terminal/progress.js';
+import { ChaosOutput, type ChaosVerdictFile } from './output.js';
+import { formatRepeatCommand, type ChaosSettings } from './settings.js';
 
 export interface ChaosResult {
   readonly evidence: ChaosEvidence;

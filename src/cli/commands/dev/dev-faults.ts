@@ -1,10 +1,10 @@
 // The fault controls of `kvorum dev`, and its timeline of terms and leaders. Both live in the parent process,
 // so they work no matter which nodes are down.
 
-import { assertNever } from '../../base/assert.js';
-import type { DevIsolationCommand, DevRaftStatus } from '../../gateway/console/dev-link.js';
-import type { Fault, FaultControls } from '../../gateway/console/local-server.js';
-import type { LocalCluster } from '../../local/local-cluster.js';
+import { assertNever } from '../../../base/assert.js';
+import type { DevIsolationCommand, DevRaftStatus } from '../../../gateway/console/dev-link.js';
+import type { Fault, FaultControls } from '../../../gateway/console/local-server.js';
+import type { LocalCluster } from '../../../local/local-cluster.js';
 
 /** `waiting`: the node runs, but knows no leader. */
 type Role = 'leader' | 'follower' | 'waiting' | 'starting' | 'stopped';

@@ -1,8 +1,8 @@
 // Adds up keys by prefix for `kvorum du`. The keys arrive in order, so a prefix is complete when a key outside it
 // arrives, and only the largest complete ones are kept. The memory therefore does not depend on the number of keys.
 
-import type { ByteString } from '../../base/bytes.js';
-import { entryDataBytes } from '../../kv/data-size.js';
+import type { ByteString } from '../base/bytes.js';
+import { entryDataBytes } from '../kv/data-size.js';
 
 export interface PrefixSize {
   readonly prefix: ByteString;

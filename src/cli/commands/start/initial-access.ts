@@ -1,9 +1,9 @@
 // The option `--initial-access` of `kvorum start` and `kvorum backup restore`.
 
 import { Option } from 'commander';
-import type { InitialAccess } from '../../client/access/initial.js';
-import { parseNonEmpty } from '../terminal/options.js';
-import { printMessage } from '../terminal/output.js';
+import type { InitialAccess } from '../../../client/access/initial.js';
+import { parseNonEmpty } from '../../terminal/options.js';
+import { printMessage } from '../../terminal/output.js';
 
 export function initialAccessOption(): Option {
   const text =
@@ -13,7 +13,7 @@ export function initialAccessOption(): Option {
 
 /** Throws `UsageError`. */
 export async function readInitialAccess(path: string): Promise<InitialAccess> {
-  const { roles, users } = await (await import('./access/apply.js')).readAccessFile(path);
+  const { roles, users } = await (await import('../access/apply.js')).readAccessFile(path);
   return { roles, users };
 }
 
@@ -24,7 +24,7 @@ export async function loadInitialAccess(
 ): Promise<InitialAccess | undefined> {
   if (path === undefined) return undefined;
   const { readLocalMemberAt: localMemberAt, checkRestoredWithAccessAt } =
-    await import('../../server/local-data-dir.js');
+    await import('../../../server/local-data-dir.js');
   if (localMemberAt(dataDirectory) === undefined) return readInitialAccess(path);
   checkRestoredWithAccessAt(dataDirectory);
   printMessage(

@@ -1,11 +1,11 @@
 // `kvorum chaos`: injects faults into a cluster of real processes, by default one that it starts, and checks
 // the recorded history against the guarantees. It can run the user's programs under the same faults. This file
-// has the options and the exit code, and `chaos-session.ts` the run.
+// has the options and the exit code, and `session.ts` the run.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
-import { assertNever } from '../../base/assert.js';
-import { hasSignals } from '../../base/platform.js';
+import { assertNever } from '../../../base/assert.js';
+import { hasSignals } from '../../../base/platform.js';
 import {
   appFaults,
   tlsFaults,
@@ -15,17 +15,17 @@ import {
   faultsByGroupName,
   runMinutesMax,
   type FaultName,
-} from '../../chaos/plan.js';
-import { outlastedTtlMsMax } from '../../chaos/faults/lease-faults.js';
-import { formatDuration } from '../../chaos/format.js';
-import { chooseThoroughSeconds, thoroughSecondsMax } from '../../chaos/thorough-plan.js';
-import type { Verdict } from '../../chaos/verdict.js';
-import { checkProgramsExist } from './chaos-programs.js';
-import { runChaosSession } from './chaos-session.js';
-import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './chaos-settings.js';
-import { roundTripOption } from './round-trip-option.js';
-import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { parseEndpoints } from '../terminal/endpoints.js';
+} from '../../../chaos/plan.js';
+import { outlastedTtlMsMax } from '../../../chaos/faults/lease-faults.js';
+import { formatDuration } from '../../../chaos/format.js';
+import { chooseThoroughSeconds, thoroughSecondsMax } from '../../../chaos/thorough-plan.js';
+import type { Verdict } from '../../../chaos/verdict.js';
+import { checkProgramsExist } from './programs.js';
+import { runChaosSession } from './session.js';
+import { defaultCommandTimeoutMs, defaultFaultsFor, type ChaosSettings } from './settings.js';
+import { roundTripOption } from '../round-trip-option.js';
+import { exitCodes, UsageError } from '../../terminal/exit-codes.js';
+import { parseEndpoints } from '../../terminal/endpoints.js';
 import {
   integerParser,
   choiceListParser,
@@ -34,9 +34,9 @@ import {
   addCredentialFlags,
   tlsOptionsFromFlags,
   type CredentialFlags,
-} from '../terminal/options.js';
-import { printMessage, writeJson, writeLine } from '../terminal/output.js';
-import { tokenFromEnvironment } from '../terminal/token.js';
+} from '../../terminal/options.js';
+import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
+import { tokenFromEnvironment } from '../../terminal/token.js';
 
 interface ChaosFlags extends CredentialFlags {
   readonly nodes?: number;
