@@ -7,7 +7,7 @@ import { AccessGate, type AccessGateOptions } from '../../src/server/access/gate
 import { AuditLog } from '../../src/server/observability/audit-log.js';
 import type { AuditLevel } from '../../src/server/observability/audit-records.js';
 import { systemTimers } from '../../src/server/platform.js';
-import { FakeCaller } from '../server/websocket-world.js';
+import { FakeCaller } from '../server/api/websocket-world.js';
 import { AccessBench, userWith } from './bench.js';
 
 /** The output takes one write, and the next only after `drain`. */

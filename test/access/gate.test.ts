@@ -7,7 +7,7 @@ import { AccessGate } from '../../src/server/access/gate.js';
 import type { RequestFrame } from '../../src/server/api/dispatcher.js';
 import type { BarrierCallback } from '../../src/server/replica/read-barrier.js';
 import { watchTopic, encodeWatchRequest } from '../../src/wire/clients/watches.js';
-import { FakeCaller } from '../server/websocket-world.js';
+import { FakeCaller } from '../server/api/websocket-world.js';
 import { AccessBench, principalNamed, readRole, userWith } from './bench.js';
 
 const read = { requestId: 1, timeoutMs: 10_000, revision: 0, minRevision: 0 };

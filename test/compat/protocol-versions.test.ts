@@ -10,7 +10,7 @@ import { encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { packMessage, unpackArray } from '../../src/wire/codec.js';
 import type { WireFrame } from '../../src/wire/values.js';
 import { parseMismatchCloseReason } from '../../src/wire/versions.js';
-import { clientHello, ClientsWorld } from '../server/websocket-world.js';
+import { clientHello, ClientsWorld } from '../server/api/websocket-world.js';
 import { waitTimeoutMs } from '../waiting.js';
 
 describe('this client', () => {

@@ -6,7 +6,7 @@ import { KvorumError, type Kvorum, type Transaction } from '../../src/client/ind
 import { withReserveAccess } from '../../src/kit/common/reserve.js';
 import { Fatal, log, migrate, once, service, task } from '../../src/kit/index.js';
 import type { TestCluster } from '../../src/sim/index.js';
-import { setQuota } from '../server/set-quota.js';
+import { setQuota } from '../server/resources/set-quota.js';
 import { added, dayMs, errorsOf, fresh, schemas, skipUntil, textOf, withNode } from './log-fixture.js';
 
 /** How full the store is: up to the quota, up to the reserve's share for the steps of sagas, or to the last byte. */

@@ -52,7 +52,7 @@ const tests = {
     "a token's user keeps its session and lease when TLS is turned on, and no other user gets them",
   ],
   repeat: [
-    'server/requests',
+    'server/api/requests',
     'a put without a condition that repeats the sequence of a conflict learns nothing of its key',
   ],
   tags: ['wire/entry-codec', 'round trip with tags that repeat or differ in a single byte'],

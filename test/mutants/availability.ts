@@ -4,7 +4,7 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const file = 'server/replica/availability/availability.ts';
 const succession = 'server/replica/availability/succession.ts';
-const onCluster = (name: string): KillingTest => ({ file: 'test/server/availability.test.ts', name });
+const onCluster = (name: string): KillingTest => ({ file: 'test/server/replica/availability.test.ts', name });
 
 export const availabilityMutants: readonly Mutant[] = [
   {

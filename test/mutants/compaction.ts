@@ -6,7 +6,7 @@ import { mutant, type Mutant } from './mutant.js';
 const change = 'kv/write-txn.ts';
 const gc = 'kv/gc.ts';
 const paceTest = {
-  file: 'test/server/gc-pace.test.ts',
+  file: 'test/server/replica/gc-pace.test.ts',
   name: 'removal skips its pauses from when a compaction overtakes it until it has caught up',
 };
 
@@ -90,7 +90,7 @@ export const compactionMutants: readonly Mutant[] = [
     name: 'a node removes history while sending it',
     // No seed detects this: a snapshot that cannot resume starts over, which only costs time.
     test: {
-      file: 'test/server/store-writer.test.ts',
+      file: 'test/server/replica/store-writer.test.ts',
       name: 'is removed once the compaction is durable and no reader needs it',
     },
     edits: [

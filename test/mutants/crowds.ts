@@ -12,7 +12,7 @@ export const crowdMutants: readonly Mutant[] = [
   {
     id: 'CROWD2',
     name: 'a range shares a scan that misses an acknowledged write',
-    test: { file: 'test/server/shared-scans.test.ts', name: 'a range does not join a scan from before a write' },
+    test: { file: 'test/server/api/shared-scans.test.ts', name: 'a range does not join a scan from before a write' },
     edits: [{ file: 'server/api/shared-scans.ts', find: 'latest ${stateMachine.revision}', replace: 'latest' }],
   },
 ];

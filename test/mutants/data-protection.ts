@@ -2,9 +2,9 @@
 
 import { mutant, type Mutant, type TestReference } from './mutant.js';
 
-const ofQuota = (name: string): TestReference => ['test/server/store-quota.test.ts', name];
-const ofSchedule = (name: string): TestReference => ['test/server/scheduled-backups.test.ts', name];
-const ofSalvage = (name: string): TestReference => ['test/server/salvage.test.ts', name];
+const ofQuota = (name: string): TestReference => ['test/server/resources/store-quota.test.ts', name];
+const ofSchedule = (name: string): TestReference => ['test/server/backup/scheduled-backups.test.ts', name];
+const ofSalvage = (name: string): TestReference => ['test/server/backup/salvage.test.ts', name];
 
 const directory = 'server/backup/backup-directory.ts';
 const retention = ofSchedule('retention deletes only older backups of the same node and cluster');

@@ -211,7 +211,7 @@ export const diskMutants: readonly Mutant[] = [
     id: 'D7',
     name: 'a failed store batch is treated as successful',
     test: {
-      file: 'test/server/store-writer.test.ts',
+      file: 'test/server/replica/store-writer.test.ts',
       name: 'stops the node when a batch fails, and treats none of it as durable',
     },
     edits: [

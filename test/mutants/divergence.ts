@@ -67,7 +67,7 @@ export const divergenceMutants: readonly Mutant[] = [
     // No seed detects this. No level has changed the inputs of the state hash, so members at two levels
     // compute the same one. Also, each level begins with an entry that has its own index.
     test: {
-      file: 'test/server/hash-comparison.test.ts',
+      file: 'test/server/replica/hash-comparison.test.ts',
       name: 'hashes of another format level are not compared',
     },
     edits: [
@@ -82,7 +82,7 @@ export const divergenceMutants: readonly Mutant[] = [
     id: 'H7',
     name: 'a member keeps running with a log that ends before entries it acknowledged',
     test: {
-      file: 'test/server/rollback-detector.test.ts',
+      file: 'test/server/replica/rollback-detector.test.ts',
       name: 'two consecutive heartbeats with a commit index beyond the log prove a rollback',
     },
     edits: [

@@ -2,7 +2,7 @@
 
 import type { Mutant } from './mutant.js';
 
-const sharing = 'test/server/watch-sharing.test.ts';
+const sharing = 'test/server/watch/watch-sharing.test.ts';
 const sendQueue = 'test/transport/send-queue.test.ts';
 
 const rows: readonly (readonly [
@@ -50,7 +50,7 @@ const rows: readonly (readonly [
     'server/api/streams.ts',
     'if (!this.isPaused) this.serveCallers();',
     'this.serveCallers();',
-    'test/server/streams.test.ts',
+    'test/server/api/streams.test.ts',
     'sends no more than its budget, however often it is flushed',
   ],
   [

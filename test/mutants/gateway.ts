@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 const sender = 'server/relay/sender.ts';
 const receiver = 'server/relay/receiver.ts';
 const backendTests = 'test/gateway/backend.test.ts';
-const relayTests = 'test/server/relay.test.ts';
+const relayTests = 'test/server/relay/relay.test.ts';
 const carriesIdentity = {
   file: relayTests,
   name: "a relayed request carries its caller's principal, token and address",

@@ -42,7 +42,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'M34',
     name: "an old leader's time counts in a later term",
     test: {
-      file: 'test/server/cluster-clock.test.ts',
+      file: 'test/server/replica/cluster-clock.test.ts',
       name: 'a timestamp that was truncated from the log does not count',
     },
     edits: [{ file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;', replace: '' }],
@@ -51,7 +51,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'M34b',
     name: 'time already included in a timestamp is added again',
     test: {
-      file: 'test/server/cluster-clock.test.ts',
+      file: 'test/server/replica/cluster-clock.test.ts',
       name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
     },
     edits: [{ file: clusterClock, find: '    this.leaderActiveMs = 0;\n', replace: '' }],
@@ -60,7 +60,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'M34c',
     name: 'time that elapsed before a timestamp arrived is added to it',
     test: {
-      file: 'test/server/cluster-clock.test.ts',
+      file: 'test/server/replica/cluster-clock.test.ts',
       name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
     },
     edits: [

@@ -10,8 +10,8 @@ const rebuild = 'server/lifecycle/store-rebuild.ts';
 
 const onLevel = (name: string): TestReference => ['test/storage/leveldb-snapshots.test.ts', name];
 const ofScans = (name: string): TestReference => ['test/storage/leveldb-history-scanner.test.ts', name];
-const ofPins = (name: string): TestReference => ['test/server/history-pins.test.ts', name];
-const ofRebuild = (name: string): TestReference => ['test/server/store-rebuild.test.ts', name];
+const ofPins = (name: string): TestReference => ['test/server/replica/history-pins.test.ts', name];
+const ofRebuild = (name: string): TestReference => ['test/server/lifecycle/store-rebuild.test.ts', name];
 const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');
 const simulated: TestReference = ['test/sim/store-snapshots.test.ts', 'keeps batches and fetches apart'];
 

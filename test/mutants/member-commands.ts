@@ -31,7 +31,7 @@ export const memberCommandMutants: readonly Mutant[] = [
     id: 'MC3',
     name: 'a replacement takes the address of a voter that the majority needs',
     test: {
-      file: 'test/server/conf-change.test.ts',
+      file: 'test/server/members/conf-change.test.ts',
       name: 'does not take the address of a running voter that the majority needs',
     },
     edits: [{ file: nextMembers, find: ' || address === addressOf(voter)', replace: '' }],

@@ -137,7 +137,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB6',
     name: 'a join token admits a second node',
     test: {
-      file: 'test/server/conf-change.test.ts',
+      file: 'test/server/members/conf-change.test.ts',
       name: 'starts as a learner under its name, and its token is consumed',
     },
     edits: [
@@ -152,7 +152,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB14',
     name: 'a join token is consumed by a separate entry, after the one that adds its node',
     test: {
-      file: 'test/server/member-changes.test.ts',
+      file: 'test/server/members/member-changes.test.ts',
       name: 'is consumed by the entry that adds its node, even if the leader then changes',
     },
     edits: [
@@ -216,7 +216,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB10',
     name: 'a member that is recovering lost data counts as a voter',
     test: {
-      file: 'test/server/conf-change.test.ts',
+      file: 'test/server/members/conf-change.test.ts',
       name: 'is not changed if no majority would remain',
     },
     edits: [
@@ -255,7 +255,7 @@ export const memberMutants: readonly Mutant[] = [
     id: 'MB12',
     name: 'a corrupt node in a two-voter cluster waits for a majority of voters',
     test: {
-      file: 'test/server/recovery-rule.test.ts',
+      file: 'test/server/lifecycle/recovery-rule.test.ts',
       name: 'needs half of an even number of members, since one of two knows whom they elected',
     },
     edits: [

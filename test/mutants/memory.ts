@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 const knownKeys = 'kv/key-cache.ts';
 const layer = 'kv/memtable.ts';
 const layers = 'kv/memtables.ts';
-const heavyReads = 'test/server/heavy-reads.slow.test.ts';
+const heavyReads = 'test/server/api/heavy-reads.slow.test.ts';
 
 export const memoryMutants: readonly Mutant[] = [
   {
@@ -117,7 +117,7 @@ export const memoryMutants: readonly Mutant[] = [
     name: 'explicitly configured parts may exceed the memory budget',
     edits: [{ file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' }],
     test: {
-      file: 'test/server/memory-budget.test.ts',
+      file: 'test/server/config/memory-budget.test.ts',
       name: 'is never exceeded, and is rejected only if the parts cannot fit',
     },
   },

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 type Row = readonly [name: string, file: string, find: string, replace: string, testFile: string, test: string];
 
 const mirrorTests = 'test/cli/mirror.slow.test.ts';
-const backupTests = 'test/server/scheduled-backups.test.ts';
+const backupTests = 'test/server/backup/scheduled-backups.test.ts';
 const once = 'cli/commands/restore-once.ts';
 const onceTests = 'test/cli/restore-once.e2e.test.ts';
 const rollout = 'cli/commands/member-rollout.ts';

@@ -35,7 +35,7 @@ export const peerAuthenticationMutants: readonly Mutant[] = [
   {
     id: 'P3',
     name: 'a rejection reveals the cluster id',
-    test: { file: 'test/server/bootstrap.test.ts', name: 'identity rejects a stranger' },
+    test: { file: 'test/server/lifecycle/bootstrap.test.ts', name: 'identity rejects a stranger' },
     edits: [
       {
         file: 'server/cluster/identity.ts',

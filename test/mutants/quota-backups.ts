@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.js';
 type Row = readonly [name: string, file: string, find: string, replace: string, testFile: string, test: string];
 
 const quota = 'server/resources/store-quota.ts';
-const quotaTests = 'test/server/store-quota.test.ts';
+const quotaTests = 'test/server/resources/store-quota.test.ts';
 const verifierTests = 'test/backup/verifier.slow.test.ts';
 const altered = 'a backup with correct checksums is rejected for each kind of missing or altered content';
 
@@ -31,7 +31,7 @@ const rows: readonly Row[] = [
     'server/backup/backup-directory.ts',
     '(await this.isRestorable(file, header, step))',
     'true',
-    'test/server/scheduled-backups.test.ts',
+    'test/server/backup/scheduled-backups.test.ts',
     'retention does not count a backup that cannot be restored',
   ],
   [
@@ -87,7 +87,7 @@ const rows: readonly Row[] = [
     'server/backup/pending-backup.ts',
     'return isAwaitingFirstChunk && (',
     'return (',
-    'test/server/scheduled-backups.test.ts',
+    'test/server/backup/scheduled-backups.test.ts',
     'a hung directory is reported, releases the store, gets no second attempt and does not block a stop',
   ],
 ];

@@ -21,7 +21,7 @@ export const readLevelMutants: readonly Mutant[] = [
     id: 'V1',
     name: 'the lease is not checked again before the response is sent',
     test: {
-      file: 'test/server/reads.test.ts',
+      file: 'test/server/api/reads.test.ts',
       name: 'are repeated with a quorum round if the lease expires before the response',
     },
     edits: [
@@ -98,7 +98,7 @@ export const readLevelMutants: readonly Mutant[] = [
   {
     id: 'V9',
     name: 'a read joins a round that was requested before it arrived',
-    test: { file: 'test/server/reads.test.ts', name: 'never join a round that was requested before they arrived' },
+    test: { file: 'test/server/api/reads.test.ts', name: 'never join a round that was requested before they arrived' },
     edits: [
       {
         file: 'server/api/read-index-rounds.ts',
@@ -111,7 +111,7 @@ export const readLevelMutants: readonly Mutant[] = [
     id: 'V10',
     name: 'the state counts as fresh from the end of a round',
     test: {
-      file: 'test/server/reads.test.ts',
+      file: 'test/server/api/reads.test.ts',
       name: 'make the state fresh as of the request of their round, once its index is applied',
     },
     edits: [
@@ -126,7 +126,7 @@ export const readLevelMutants: readonly Mutant[] = [
     id: 'V11',
     name: 'a caller joins a round of the read barrier that is already running',
     test: {
-      file: 'test/server/readiness.test.ts',
+      file: 'test/server/replica/readiness.test.ts',
       name: 'never lets a caller join a round that began before its call',
     },
     edits: [

@@ -6,7 +6,7 @@ const raise = (name: string): KillingTest => ({ file: 'test/kv/raise-revision.te
 const model = raise('raising the revision changes only the revision, also after restarts, snapshots and restores');
 const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.slow.test.ts', name });
 const tookOver = mirror('a target that took over from a lost source is never overwritten');
-const guards = (name: string): KillingTest => ({ file: 'test/server/offline-guards.test.ts', name });
+const guards = (name: string): KillingTest => ({ file: 'test/server/backup/offline-guards.test.ts', name });
 const legacy = (name: string): KillingTest => ({ file: 'test/compat/legacy-reader.e2e.test.ts', name });
 
 const operation = 'kv/operations/cluster/raise-revision.ts';

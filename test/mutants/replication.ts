@@ -240,7 +240,7 @@ export const replicationMutants: readonly Mutant[] = [
     // network, and any node that has voted since had the entry in its log then. R7b sends it with the current
     // term.
     test: {
-      file: 'test/server/loop.test.ts',
+      file: 'test/server/replica/loop.test.ts',
       name: 'an acknowledgement is dropped if its term ends before the write is durable',
     },
     edits: [

@@ -14,7 +14,7 @@ export const reserveReplayMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/server/store-quota.test.ts',
+      file: 'test/server/resources/store-quota.test.ts',
       name: 'a follower has a reserve once it leads, even if the previous leader had a higher quota',
     },
   },

@@ -3,9 +3,9 @@
 import { mutant, type Mutant, type TestReference } from './mutant.js';
 
 const keptLogs = (name: string): TestReference => ['test/storage/leveldb-kept-logs.e2e.test.ts', name];
-const copies = (name: string): TestReference => ['test/server/address-rule.test.ts', name];
-const successors = (name: string): TestReference => ['test/server/other-clusters.test.ts', name];
-const repairs = (name: string): TestReference => ['test/server/pending-repair.test.ts', name];
+const copies = (name: string): TestReference => ['test/server/cluster/address-rule.test.ts', name];
+const successors = (name: string): TestReference => ['test/server/cluster/other-clusters.test.ts', name];
+const repairs = (name: string): TestReference => ['test/server/scrub/pending-repair.test.ts', name];
 
 export const restartMutants: readonly Mutant[] = [
   mutant(

@@ -61,7 +61,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BRp4',
     name: 'a backup claims to cover the time in which its node was catching up',
     test: {
-      file: 'test/server/backups.test.ts',
+      file: 'test/server/backup/backups.test.ts',
       name: 'does not cover the time in which it waited, because it may lack the writes of that time',
     },
     edits: [{ file: 'server/backup/periods.ts', find: 'header.historyEndMs ?? ', replace: '' }],
@@ -164,7 +164,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR9',
     name: 'a member permanently rejects a node that has not joined yet',
     test: {
-      file: 'test/server/bootstrap.test.ts',
+      file: 'test/server/lifecycle/bootstrap.test.ts',
       name: 'in a restored cluster, only the restoring node permanently rejects a node that may be about to join',
     },
     edits: [
@@ -188,7 +188,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR11',
     name: 'every node that is given a backup bootstraps a cluster',
     test: {
-      file: 'test/server/restore-start.test.ts',
+      file: 'test/server/backup/restore-start.test.ts',
       name: 'only the smallest id restores, wherever it is listed',
     },
     edits: [
@@ -218,7 +218,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV1',
     name: 'a restore trusts the clock above a cluster that was ahead of it',
     test: {
-      file: 'test/server/restore-moment.test.ts',
+      file: 'test/server/backup/restore-moment.test.ts',
       name: "another cluster's backup needs no margin if it kept to the clock; short: false",
     },
     edits: [{ file: 'kv/backup/revision-offset.ts', find: 'return wasWithinRule &&', replace: 'return' }],
@@ -227,7 +227,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV2',
     name: 'a restore trusts the times of a wrong clock',
     test: {
-      file: 'test/server/restore-moment.test.ts',
+      file: 'test/server/backup/restore-moment.test.ts',
       name: 'a time is refused if the logged time was ahead, and a revision is not',
     },
     edits: [{ file: 'server/backup/moment-source.ts', find: 'if (period !== undefined)', replace: 'if (false)' }],
@@ -236,7 +236,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV3',
     name: 'a restore continues after a failed batch',
     test: {
-      file: 'test/server/restore.test.ts',
+      file: 'test/server/backup/restore.test.ts',
       name: 'fails whichever batch fails, although it builds the next one meanwhile',
     },
     edits: [{ file: 'server/backup/pipelined-writer.ts', find: 'return started(earlierError);', replace: ';' }],
@@ -245,7 +245,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV4',
     name: 'a large delete erases its own history',
     test: {
-      file: 'test/server/history-retention.test.ts',
+      file: 'test/server/replica/history-retention.test.ts',
       name: 'keeps the history of one delete for the whole period, and then drops nothing younger',
     },
     edits: [

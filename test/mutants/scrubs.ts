@@ -43,7 +43,7 @@ export const scrubMutants: readonly Mutant[] = [
     'SC5',
     'a scrub stops the node for a store that is not in use any more',
     ['server/scrub/scrubber.ts', ' && this.options.storageGeneration() === generation', ''],
-    ['test/server/scrubber.test.ts', 'a finding in a store that a snapshot replaced does not stop the node'],
+    ['test/server/scrub/scrubber.test.ts', 'a finding in a store that a snapshot replaced does not stop the node'],
   ),
   mutant(
     'SC6',
@@ -71,7 +71,7 @@ export const scrubMutants: readonly Mutant[] = [
       "&& !this.pins.hasViewRequests ? 'reclaiming' : undefined;",
       '&& !this.pins.hasViewRequests ? undefined : undefined;',
     ],
-    ['test/server/store-writer.test.ts', 'stays, and flushes continue'],
+    ['test/server/replica/store-writer.test.ts', 'stays, and flushes continue'],
   ),
   mutant(
     'SC10',
@@ -107,7 +107,7 @@ export const scrubMutants: readonly Mutant[] = [
     'SC15',
     'reclaiming uses up the time that deletions get between two views',
     ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests ?', '=== true ?'],
-    ['test/server/store-writer.test.ts', 'is removed before a waiting view is captured'],
+    ['test/server/replica/store-writer.test.ts', 'is removed before a waiting view is captured'],
   ),
   mutant(
     'SC16',

@@ -43,7 +43,7 @@ export const serviceMutants: readonly Mutant[] = [
     // removes that), and a leader that stalled so long is about to be replaced anyway. It costs a term but
     // violates no invariant.
     test: {
-      file: 'test/server/loop.test.ts',
+      file: 'test/server/replica/loop.test.ts',
       name: 'after a stall, no election starts before pending input is processed',
     },
     edits: [
@@ -71,7 +71,7 @@ export const serviceMutants: readonly Mutant[] = [
     // No seed detects this: a leader that steps down abandons its proposals before applying any entry of the
     // next leader. S3 removes that.
     test: {
-      file: 'test/server/requests.test.ts',
+      file: 'test/server/api/requests.test.ts',
       name: 'a write whose entry another leader overwrote fails, whatever the result of the new entry',
     },
     edits: [
@@ -167,7 +167,7 @@ export const serviceMutants: readonly Mutant[] = [
     id: 'S9',
     name: 'a write in flight when leadership ends is reported as not applied',
     test: {
-      file: 'test/server/requests.test.ts',
+      file: 'test/server/api/requests.test.ts',
       name: 'when leadership ends, only writes already in the log have an unknown outcome',
     },
     edits: [

@@ -41,7 +41,7 @@ export const sharingMutants: readonly Mutant[] = [
     id: 'SHARE5',
     name: "a session's first write is refused for its deadline",
     edits: [{ file: 'wire/commands/cost.ts', find: 'sequence !== 1', replace: 'sequence !== -1' }],
-    test: { file: 'test/server/proposals.test.ts', name: "unless it is a session's first or frees a lease" },
+    test: { file: 'test/server/api/proposals.test.ts', name: "unless it is a session's first or frees a lease" },
   },
   {
     id: 'SHARE6',

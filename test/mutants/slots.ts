@@ -94,7 +94,7 @@ export const slotMutants: readonly Mutant[] = [
     id: 'SL9',
     name: 'an older client is sent its slot',
     test: {
-      file: 'test/server/requests.test.ts',
+      file: 'test/server/api/requests.test.ts',
       name: 'the session slot is returned with an applied write, to clients that support it and lack it',
     },
     edits: [{ file: 'server/api/requests.ts', find: ' || !caller.supportsSlots', replace: '' }],

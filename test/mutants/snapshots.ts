@@ -88,7 +88,7 @@ export const snapshotMutants: readonly Mutant[] = [
     // since it was committed before the transfer began, so the commit index check suffices. N2 removes that
     // check.
     test: {
-      file: 'test/server/storage.slow.test.ts',
+      file: 'test/server/lifecycle/storage.slow.test.ts',
       name: 'is rejected if the log already has its last entry',
     },
     edits: [
@@ -103,7 +103,7 @@ export const snapshotMutants: readonly Mutant[] = [
     id: 'N2',
     name: 'a snapshot is installed behind the local commit index, while entries are still accepted',
     test: {
-      file: 'test/server/storage.slow.test.ts',
+      file: 'test/server/lifecycle/storage.slow.test.ts',
       name: 'is rejected if its index is already committed, even where the log is compacted',
     },
     edits: [
@@ -162,7 +162,7 @@ export const snapshotMutants: readonly Mutant[] = [
     id: 'N6',
     name: 'any number of chunks are acknowledged before they are durable',
     test: {
-      file: 'test/server/snapshot-receiver.test.ts',
+      file: 'test/server/snapshots/snapshot-receiver.test.ts',
       name: 'a bounded number of chunks is acknowledged on arrival, and the last one once all are durable',
     },
     edits: [

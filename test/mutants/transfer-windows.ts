@@ -2,8 +2,8 @@
 
 import { mutant, type Mutant } from './mutant.js';
 
-const windows = 'test/server/snapshot-windows.test.ts';
-const peers = 'test/server/peers.test.ts';
+const windows = 'test/server/snapshots/snapshot-windows.test.ts';
+const peers = 'test/server/peers/peers.test.ts';
 const mirror = 'test/cli/mirror-pipeline.slow.test.ts';
 
 export const transferWindowMutants: readonly Mutant[] = [
@@ -29,7 +29,7 @@ export const transferWindowMutants: readonly Mutant[] = [
     'TW4',
     'a receiver accepts chunks beyond its window',
     ['server/snapshots/receiver.ts', ' || !incoming.window.fits(chunk.records)', ''],
-    ['test/server/snapshot-receiver.test.ts', 'chunks beyond the announced bytes close the link'],
+    ['test/server/snapshots/snapshot-receiver.test.ts', 'chunks beyond the announced bytes close the link'],
   ),
   mutant(
     'TW5',

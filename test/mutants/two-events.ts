@@ -2,10 +2,10 @@
 
 import { mutant, type Mutant } from './mutant.js';
 
-const addresses = 'test/server/address-rule.test.ts';
-const clusters = 'test/server/other-clusters.test.ts';
+const addresses = 'test/server/cluster/address-rule.test.ts';
+const clusters = 'test/server/cluster/other-clusters.test.ts';
 const lookups = 'test/base/host-lookup.test.ts';
-const repairs = 'test/server/pending-repair.test.ts';
+const repairs = 'test/server/scrub/pending-repair.test.ts';
 
 export const twoEventMutants: readonly Mutant[] = [
   mutant(
@@ -64,7 +64,7 @@ export const twoEventMutants: readonly Mutant[] = [
     'RO101',
     'a store that is known to be corrupt is sent as a snapshot',
     ['server/snapshots/sender.ts', '    this.isDisabled = true;\n', ''],
-    ['test/server/snapshot-sender.test.ts', 'once the store is suspect, as does every later one'],
+    ['test/server/snapshots/snapshot-sender.test.ts', 'once the store is suspect, as does every later one'],
   ),
   mutant(
     'RO102',

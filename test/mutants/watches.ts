@@ -34,7 +34,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'M32',
     name: 'a progress notification is sent before its events',
-    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       {
         file: hub,
@@ -46,7 +46,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W1',
     name: 'the position of all watchers advances only after delivery',
-    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       { file: hub, find: 'this.syncedRevision = revisions?.throughRevision ?? stateMachine.revision;', replace: '' },
       {
@@ -123,7 +123,7 @@ export const watchMutants: readonly Mutant[] = [
   {
     id: 'W9',
     name: 'a watch from a future revision receives earlier revisions',
-    test: { file: 'test/server/watch-hub.slow.test.ts', name: 'with small values' },
+    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
     edits: [
       { file: fromHistory, find: 'if (revision > syncedRevision) {', replace: 'if (revision < 0) {' },
       {
@@ -153,7 +153,7 @@ export const watchMutants: readonly Mutant[] = [
     id: 'W12',
     name: "a watch starts after the node's local revision, not the cluster's latest",
     test: {
-      file: 'test/server/watch-hub.slow.test.ts',
+      file: 'test/server/watch/watch-hub.slow.test.ts',
       name: 'a watch from now starts at the read barrier, not at the revision its node had when it was opened',
     },
     edits: [
@@ -181,7 +181,7 @@ export const watchMutants: readonly Mutant[] = [
     id: 'W14',
     name: 'a watcher skips the revisions that were applied during its last read of history',
     test: {
-      file: 'test/server/watch-catch-up.test.ts',
+      file: 'test/server/watch/watch-catch-up.test.ts',
       name: 'a watcher becomes synced although a write arrives during its last read, and gets that write',
     },
     edits: [{ file: fromHistory, find: '[...page.versions, ...newest.versions]', replace: 'page.versions' }],

@@ -12,7 +12,7 @@ import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js'
 import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
 import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { iterations } from '../iterations.js';
-import { setQuota } from '../server/set-quota.js';
+import { setQuota } from '../server/resources/set-quota.js';
 import { plan, revert, revisionOf, wallTimeOf } from './fixture.js';
 
 /** A short TTL ends between the period and the revert, and a long one outlasts the test. */

@@ -13,7 +13,7 @@ import { testCluster, type TestCluster } from '../../src/sim/index.js';
 import { accessWorld, readWrite } from '../access/world.js';
 import { compactAll } from '../kit/faults.js';
 import { added, schemas } from '../kit/log-fixture.js';
-import { setQuota } from '../server/set-quota.js';
+import { setQuota } from '../server/resources/set-quota.js';
 import { contents, during, plan, revert, revisionOf, wallTimeOf } from './fixture.js';
 
 async function withClient(run: (kv: KvorumClient, cluster: TestCluster) => Promise<void>): Promise<void> {

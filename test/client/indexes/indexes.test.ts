@@ -7,7 +7,7 @@ import { log } from '../../../src/kit/index.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';
 import { errorOf } from '../../errors.js';
 import { iterations } from '../../iterations.js';
-import { setQuota } from '../../server/set-quota.js';
+import { setQuota } from '../../server/resources/set-quota.js';
 import { watchUnhandled } from '../../sim/test-cluster-fixture.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 

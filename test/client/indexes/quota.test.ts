@@ -5,7 +5,7 @@ import { z } from 'zod';
 import type { KvorumError } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';
 import { testCluster } from '../../../src/sim/index.js';
-import { setQuota } from '../../server/set-quota.js';
+import { setQuota } from '../../server/resources/set-quota.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
 test.for([plainUsers, indexedUsers])(

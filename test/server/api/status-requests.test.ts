@@ -1,0 +1,103 @@
+// Status requests: the status is computed once per tick, and each caller's pending requests are limited.
+
+import { describe, expect, test } from 'vitest';
+import { StatusRequests } from '../../../src/server/api/status-requests.js';
+import { encodeClientMessages } from '../../../src/wire/clients/request-codec.js';
+import { forOlderRelease } from '../../../src/wire/clients/requests.js';
+import type { NodeHealth, NodeStatus } from '../../../src/wire/clients/status.js';
+import { FakeCaller } from './websocket-world.js';
+
+function world() {
+  let made = 0;
+  let woken = 0;
+  const statuses = new StatusRequests({
+    status: () => ({ pid: ++made }) as NodeStatus,
+    health: () => ({ failuresTolerated: 1 }) as NodeHealth,
+    placement: () => ({ priority: 3, roundTrips: [] }),
+    scheduleFlush: () => woken++,
+  });
+  return { statuses, made: () => made, woken: () => woken };
+}
+
+const kinds = ({ responses }: FakeCaller): string[] => responses.map(({ kind }) => kind);
+
+describe('the status', () => {
+  test('carries the health only to a client that can read it', () => {
+    const { statuses } = world();
+    const [old, current] = [new FakeCaller(), Object.assign(new FakeCaller(), { supportsHealth: true })];
+    for (const caller of [current, old]) statuses.submit(caller, 1);
+    statuses.flush();
+    expect(current.responses).toMatchObject([{ health: { failuresTolerated: 1 } }]);
+    expect(old.responses).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
+  });
+
+  test('carries the placement only if the request asks for it', () => {
+    const { statuses } = world();
+    const caller = new FakeCaller();
+    statuses.submit(caller, 1, true);
+    statuses.submit(caller, 2);
+    statuses.flush();
+    expect(caller.responses.map((response) => 'placement' in response)).toEqual([true, false]);
+  });
+
+  test('is requested from an older release in the encoding that it knows', () => {
+    for (const target of [{}, { nodeId: 'n2' }]) {
+      const old = { kind: 'status', requestId: 1, timeoutMs: 1_000, ...target } as const;
+      const current = { ...old, wantsPlacement: true };
+      expect(encodeClientMessages([forOlderRelease(current)])).toEqual(encodeClientMessages([old]));
+      expect(encodeClientMessages([current])).not.toEqual(encodeClientMessages([old]));
+    }
+  });
+
+  test('is computed once for all requests of a tick', () => {
+    const { statuses, made } = world();
+    const callers = Array.from({ length: 10 }, () => new FakeCaller());
+    callers.forEach((caller, id) => statuses.submit(caller, id));
+    expect(made()).toBe(0);
+    statuses.flush();
+    expect(made()).toBe(1);
+    callers.forEach((caller, requestId) =>
+      expect(caller.responses).toEqual([{ kind: 'status', requestId, status: { pid: 1 } }]),
+    );
+  });
+
+  test('is rejected beyond a few pending requests, with the limit, and served again afterwards', () => {
+    const { statuses, made } = world();
+    const [greedy, modest] = [new FakeCaller(), new FakeCaller()];
+    for (let id = 0; id < 24_000; id++) statuses.submit(greedy, id);
+    statuses.submit(modest, 1);
+    expect(greedy.responses.length).toBe(24_000 - 16);
+    expect(greedy.responses[0]).toMatchObject({ kind: 'error', requestId: 16, code: 'OVERLOADED' });
+    expect(greedy.responses[0]?.kind === 'error' && greedy.responses[0].message).toMatch(
+      /has 16 pending status requests/,
+    );
+    statuses.flush();
+    expect(made()).toBe(1);
+    expect(kinds(greedy).filter((kind) => kind === 'status').length).toBe(16);
+    expect(kinds(modest)).toEqual(['status']);
+    statuses.submit(greedy, 30_000);
+    statuses.flush();
+    expect(greedy.responses.at(-1)).toMatchObject({ kind: 'status', requestId: 30_000 });
+  });
+
+  test('is sent to a bounded number of callers per tick, and to the rest in the next', () => {
+    const { statuses, made, woken } = world();
+    const callers = Array.from({ length: 50 }, () => new FakeCaller());
+    callers.forEach((caller) => statuses.submit(caller, 1));
+    statuses.flush();
+    expect(callers.filter(({ responses }) => responses.length > 0).length).toBe(32);
+    expect(woken()).toBe(2);
+    statuses.flush();
+    expect(callers.every(({ responses }) => responses.length === 1)).toBe(true);
+    expect(made()).toBe(2);
+  });
+
+  test('is not computed for disconnected callers', () => {
+    const { statuses, made } = world();
+    const gone = new FakeCaller();
+    statuses.submit(gone, 1);
+    gone.isGone = true;
+    statuses.flush();
+    expect(made()).toBe(0);
+  });
+});
