@@ -27,7 +27,7 @@ code_of() {
   esac
 }
 
-# pages_of STAGE: the pages that the stage reads. test/e2e/release-results.test.ts compares this list with the tests.
+# pages_of STAGE: the pages that the stage reads. test/scripts/release-results.e2e.test.ts compares this list with the tests.
 pages_of() {
   case $1 in
     full) printf '%s\n' docs/operations/offsite.md docs/guides/recipes.md ;;

@@ -22,7 +22,7 @@ import { noDistance, type Distance } from '../src/local/distance.js';
 import { startDelayingProxy } from '../src/local/peer-proxies.js';
 import { Mirror } from '../src/mirror/mirror.js';
 import { systemEnv } from '../src/mirror/outages.js';
-import { DistantMember } from '../test/e2e/distant-member.js';
+import { DistantMember } from '../test/server/snapshots/distant-member.js';
 import { cleanUpAll, onCleanup, startSingleNode } from '../test/e2e/processes.js';
 import { until, waitTimeoutMs } from '../test/waiting.js';
 import { median } from './ratios.js';

@@ -1,4 +1,4 @@
-// Nothing that a release offered at run time disappears. The types are checked in test/e2e/surface-types.test.ts.
+// Nothing that a release offered at run time disappears. The types are checked in test/compat/surface-types.e2e.test.ts.
 
 import { expect, test } from 'vitest';
 import { missingFrom } from './surface-report.js';

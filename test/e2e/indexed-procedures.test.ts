@@ -1,4 +1,5 @@
-// The documented procedures that move or remove records, with an indexed collection. `revert.test.ts` has `revert` and `undo`.
+// The documented procedures that move or remove records, with an indexed collection.
+// test/cli/commands/revert.e2e.test.ts has `revert` and `undo`.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

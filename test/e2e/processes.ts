@@ -131,7 +131,7 @@ export function startCommand(parts: readonly string[], options: CommandOptions =
 
 export function startProgram(program: string, parts: readonly string[], options: CommandOptions = {}): RunningCommand {
   const env = { ...process.env, KVORUM_TIMEOUT: `${waitTimeoutMs}ms`, ...options.environment };
-  // Without these variables, a node would start a second time to set them, which executable.test.ts covers.
+  // Without these variables, a node would start a second time to set them, which test/cli/executable.e2e.test.ts covers.
   const isNode = program === process.execPath && parts[0] === commandPath && parts[1] === 'start';
   const child = spawn(program, parts, {
     stdio: ['pipe', 'pipe', 'pipe'],

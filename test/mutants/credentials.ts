@@ -38,14 +38,14 @@ export const credentialMutants: readonly Mutant[] = [
   {
     id: 'CR4',
     name: 'the etcd API ignores a bad JWT while access control is off',
-    test: { file: 'test/e2e/jwt.test.ts', name: 'a bad JWT is audited and never becomes another identity' },
+    test: { file: 'test/access/jwt.e2e.test.ts', name: 'a bad JWT is audited and never becomes another identity' },
     edits: [{ file: 'gateway/etcd/auth/caller.ts', find: " && error.details['isJwt'] !== true", replace: '' }],
   },
   {
     id: 'CR5',
     name: 'a watch gives up when its token file is renewed late',
     test: {
-      file: 'test/e2e/jwt.test.ts',
+      file: 'test/access/jwt.e2e.test.ts',
       name: 'a token file keeps locks and watches through expiry, a late renewal and key rotation',
     },
     edits: [
@@ -60,7 +60,7 @@ export const credentialMutants: readonly Mutant[] = [
     id: 'CR6',
     name: 'a node serves requests before it has the initial access',
     test: {
-      file: 'test/e2e/initial-access.test.ts',
+      file: 'test/access/initial-access.e2e.test.ts',
       name: 'a cluster is closed from its first request, and the initial access applies only once',
     },
     edits: [
@@ -75,7 +75,7 @@ export const credentialMutants: readonly Mutant[] = [
     id: 'CR7',
     name: 'a node with initial access joins an open cluster',
     test: {
-      file: 'test/e2e/initial-access.test.ts',
+      file: 'test/access/initial-access.e2e.test.ts',
       name: 'a node with initial access does not join a cluster that was founded open',
     },
     edits: [

@@ -18,7 +18,7 @@ const stepsTest = 'each step sees the state before the transaction and the earli
 const stalledStreamTest =
   'a stream reads nothing while its client stalls, and then continues at the revision of its start';
 
-const stopTestFile = 'test/e2e/graceful-stop.test.ts';
+const stopTestFile = 'test/gateway/graceful-stop.e2e.test.ts';
 
 export const etcdApiMutants: readonly Mutant[] = [
   {

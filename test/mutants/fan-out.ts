@@ -58,7 +58,7 @@ const rows: readonly (readonly [
     'http2/sender.ts',
     'outbox.queuedBytes === 0 && outbox.trailers !== undefined',
     'outbox.trailers !== undefined',
-    'test/e2e/etcd-grpc.test.ts',
+    'test/gateway/etcd/grpc.e2e.test.ts',
     'shared responses arrive whole and in order, before the status',
   ],
 ];

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.js';
 
 const protocol = 'test/http2/connection.test.ts';
 const floods = 'test/http2/floods.test.ts';
-const grpc = 'test/e2e/etcd-grpc.test.ts';
+const grpc = 'test/gateway/etcd/grpc.e2e.test.ts';
 
 const rows: readonly (readonly [
   name: string,

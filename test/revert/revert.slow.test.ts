@@ -1,4 +1,4 @@
-// The plan and the writes of `kvorum revert`, in a simulated cluster. The command itself is in test/e2e/revert.test.ts.
+// The plan and the writes of `kvorum revert`, in a simulated cluster. The command itself is in test/cli/commands/revert.e2e.test.ts.
 
 import { describe, expect, test } from 'vitest';
 import { allowLargeValue } from '../../src/client/copied-value.js';

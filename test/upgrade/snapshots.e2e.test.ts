@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { DistantMember } from '../e2e/distant-member.js';
+import { DistantMember } from '../server/snapshots/distant-member.js';
 import { agreedStatus, cleanUpAll, untilAllCaughtUp } from '../e2e/processes.js';
 import { buildOf, releases } from './builds.js';
 
