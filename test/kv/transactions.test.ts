@@ -71,6 +71,29 @@ describe('a transaction', () => {
     expect(plain(resultsOf(bench, operation, outcome, 0))).toEqual(plain(results));
   });
 
+  it.each([
+    { deleted: ['a', 'b'], counts: [1, 1], readKeys: [] },
+    { deleted: ['a', 'absent'], counts: [1, 0], readKeys: ['a', 'absent'] },
+    { deleted: ['a', 'a'], counts: [1, 0], readKeys: ['a'] },
+  ])('reads deleted keys for its response only if a step changed nothing: $deleted', ({ deleted, ...expected }) => {
+    const bench = new Bench();
+    bench.runAll([put('a', '1'), put('b', '2')]);
+    const operation = txn([], [step(put('c', '3')), ...deleted.map((key) => step(del(key)))]);
+    const readKeys: string[] = [];
+    const reading = readStepResults(operation, bench.run(operation) as CachedResult, (key, revision) => {
+      readKeys.push(key);
+      return bench.machine.getWithinBudget(key, revision, 1_000);
+    });
+    expect({ counts: readAll(bench, reading).map(({ count }) => count), readKeys }).toEqual(expected);
+  });
+
+  it('does not credit the keys of a range delete to a delete of a missing key', () => {
+    const bench = new Bench();
+    bench.run(put('a', '1'));
+    const operation = txn([], [step(del('absent')), step(deleteRange('a', 'aa'))]);
+    expect(resultsOf(bench, operation, bench.run(operation)).map(({ count }) => count)).toEqual([0, 1]);
+  });
+
   it('evaluates all compares, including nested ones, against the prior state', () => {
     const bench = new Bench();
     bench.run(put('stock', '1'));

@@ -48,7 +48,7 @@ const pageRecordsMax = 1_000;
  *
  * A transaction that reuses the sequence number of another write gets that write's result without being
  * executed. Its delete steps would then report how many keys exist, even to a user who has only write access.
- * With `verifiesDeletes`, delete steps count only the keys that the other write really deleted.
+ * With `verifiesDeletes`, no count depends on a key that the other write did not delete.
  */
 export function* readStepResults(
   operation: TransactionOperation,
@@ -59,8 +59,16 @@ export function* readStepResults(
   // The revision before the transaction is normally `revision - 1`. It is `revision` itself if the
   // transaction wrote nothing, or if the result has no path and so belongs to another kind of write.
   const before = count === 0 || path === undefined ? revision : revision - 1;
-  const results = new StepResultReader(before, revision, new TransactionReader(readNow), verifiesDeletes);
-  return yield* results.readResults(executedSteps(operation, path ?? ''));
+  const steps = executedSteps(operation, path ?? '');
+  const otherwise = verifiesDeletes ? 'verified' : 'read';
+  const deleteCounts = before < revision && hasEveryStepChangedItsKey(steps, count) ? 'known' : otherwise;
+  return yield* new StepResultReader(before, revision, new TransactionReader(readNow), deleteCounts).readResults(steps);
+}
+
+/** Apart from a range delete, a step changes at most one key, so the total can prove that each has changed one. */
+function hasEveryStepChangedItsKey(steps: readonly LeafStep[], changedCount: number): boolean {
+  if (steps.some(({ kind }) => kind === 'deleteRange')) return false;
+  return steps.filter((step) => step.kind === 'delete' || writesValue(step)).length === changedCount;
 }
 
 /** Evaluates a read-only transaction at `revision`. */
@@ -183,11 +191,14 @@ class TransactionReader {
   }
 }
 
+/** How the counts of delete steps are found. `known`: each has deleted its key, so nothing is read. */
+type DeleteCounts = 'known' | 'read' | 'verified';
+
 class StepResultReader {
   private readonly previousRevision: Revision;
   private readonly commitRevision: Revision;
   private readonly reader: TransactionReader;
-  private readonly verifiesDeletes: boolean;
+  private readonly deleteCounts: DeleteCounts;
   private readonly putKeys = new Set<ByteString>();
   private readonly deletedKeys = new Set<ByteString>();
   private readonly deletedSpans: KeySpan[] = [];
@@ -198,9 +209,9 @@ class StepResultReader {
     previousRevision: Revision,
     commitRevision: Revision,
     reader: TransactionReader,
-    verifiesDeletes = false,
+    deleteCounts: DeleteCounts = 'read',
   ) {
-    this.verifiesDeletes = verifiesDeletes;
+    this.deleteCounts = deleteCounts;
     this.previousRevision = previousRevision;
     this.commitRevision = commitRevision;
     this.reader = reader;
@@ -227,16 +238,14 @@ class StepResultReader {
       case 'putStamped':
         return { count: 0, more: false, records: [this.sequentialRecord(step)] };
       case 'delete': {
-        const { key } = step;
-        let count = this.isDeleted(key) ? 0 : (yield* this.reader.readKey(key, this.previousRevision, true)).length;
-        if (count > 0 && this.verifiesDeletes)
-          count -= (yield* this.reader.readKey(key, this.commitRevision, true)).length;
-        this.deletedKeys.add(key);
+        const count = this.deleteCounts === 'known' ? 1 : yield* this.countDeletedKey(step.key);
+        this.deletedKeys.add(step.key);
         return { count, more: false, records: [] };
       }
       case 'deleteRange': {
         let count = yield* this.countPreexistingKeys(step, this.previousRevision);
-        if (count > 0 && this.verifiesDeletes) count -= yield* this.countPreexistingKeys(step, this.commitRevision);
+        if (count > 0 && this.deleteCounts === 'verified')
+          count -= yield* this.countPreexistingKeys(step, this.commitRevision);
         this.deletedSpans.push(step);
         return { count, more: false, records: [] };
       }
@@ -252,6 +261,13 @@ class StepResultReader {
       default:
         return assertNever(step);
     }
+  }
+
+  private *countDeletedKey(key: ByteString): ReadCoroutine<number> {
+    if (this.isDeleted(key) || (yield* this.reader.readKey(key, this.previousRevision, true)).length === 0) return 0;
+    return this.deleteCounts === 'verified'
+      ? 1 - (yield* this.reader.readKey(key, this.commitRevision, true)).length
+      : 1;
   }
 
   /** Counts the span's keys at `revision` that predate the transaction and that no earlier step has deleted. */
