@@ -28,13 +28,30 @@ function repeat(plan: Plan, times: number): Plan {
   return { ...plan, safetyMs: times * plan.safetyMs, operations: operations.flat(), leaseholders: [] };
 }
 
-test('a slow leader holds back writes, and a slow follower only falls behind, also after ten times the writes', () => {
+let roles: { readonly leaders: number[]; readonly followers: number[] } | undefined;
+
+/** Makes each store slow in turn, and sorts the nodes by what follows from that. */
+function findRoles(): NonNullable<typeof roles> {
+  if (roles !== undefined) return roles;
   const marksByNode = [0, 1, 2].map((node) => run(steadyPlan, [node], slowDeletions));
   const nodesWith = (mark: string): number[] => [0, 1, 2].filter((node) => marksByNode[node]?.includes(mark));
-  const [leaders, followers] = [nodesWith('writes held for deletions'), nodesWith('follower refused entries')];
-  expect([leaders.length, new Set([...leaders, ...followers]).size]).toEqual([1, 3]);
+  return (roles = {
+    leaders: nodesWith('writes held for deletions'),
+    followers: nodesWith('follower refused entries'),
+  });
+}
 
-  expect(run(repeat(steadyPlan, 10), followers.slice(0, 1), slowDeletions)).toContain('snapshot installed');
+test('a slow leader holds back writes, and a slow follower only falls behind', () => {
+  const { leaders, followers } = findRoles();
+  expect([leaders.length, new Set([...leaders, ...followers]).size]).toEqual([1, 3]);
+});
+
+test('a slow follower stays within its limits after ten times the writes', () => {
+  expect(run(repeat(steadyPlan, 10), findRoles().followers.slice(0, 1), slowDeletions)).toContain('snapshot installed');
+});
+
+test('a slow majority holds back writes', () => {
+  const { followers } = findRoles();
   expect(run(steadyPlan, followers, slowDeletions)).toContain('writes held for deletions');
   expect(run(steadyPlan, followers, slowWrites)).toContain('writes held for followers');
 });
