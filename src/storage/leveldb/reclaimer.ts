@@ -82,6 +82,13 @@ const probesPerSizeCheck = 64;
  * rewrite the live history more often and take more CPU time.
  */
 const pauseToMergeRatio = 1.5;
+/**
+ * A merge also rewrites the tables at the edges of the garbage, however little there is. So while deletions continue,
+ * the pause is repeated until they amount to this share of the history, within these two limits.
+ */
+const gatheredShare = 1 / 8;
+const gatheredBytesMax = 64 * mebibyte;
+const repeatedPausesMax = 3;
 const afterAllKeys = '\xff';
 
 export class SpaceReclaimer {
@@ -227,11 +234,26 @@ export class SpaceReclaimer {
     } finally {
       this.isPassRunning = false;
     }
+    const pauseMs = (isMerged ? pauseToMergeRatio : 1) * (performance.now() - startedMs);
+    await this.pause(pauseMs);
+    for (let count = 0; isMerged && count < repeatedPausesMax && (await this.hasLittleGarbage()); count++)
+      await this.pause(pauseMs);
+  }
+
+  private async pause(durationMs: number): Promise<void> {
     if (this.isUrgent) return;
     await new Promise<void>((resolve) => {
       this.endPause = resolve;
-      setTimeout(resolve, (isMerged ? pauseToMergeRatio : 1) * (performance.now() - startedMs)).unref();
+      setTimeout(resolve, durationMs).unref();
     });
+  }
+
+  /** False if nothing has been deleted since the last pass began. */
+  private async hasLittleGarbage(): Promise<boolean> {
+    if (this.garbage === undefined) return false;
+    const { bytes } = this.garbage;
+    const historyBytes = await this.historyDatabase.approximateSize(keyToBuffer(''), keyToBuffer(afterAllKeys));
+    return bytes < Math.min(gatheredBytesMax, gatheredShare * historyBytes);
   }
 
   /** Returns false if the merge is incomplete, because the disk is low, LevelDB is too busy or a read has failed. */
