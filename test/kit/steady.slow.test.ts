@@ -87,6 +87,26 @@ test.for([
   expect(backlog).toBeLessThan(backlogMax);
 });
 
+test('a busy log is trimmed more often than a quiet one', () =>
+  withNode(async (kv, cluster) => {
+    const events = log(kv, keys.prefix, schemas);
+    await events.setRetention(keepMs);
+    // Its event stays, so the trimming does not end.
+    await events.append('open', [added(0)], { expected: 0 });
+    const countEvents = (): Promise<number> => kv.count({ prefix: keys.eventsPrefix });
+    const secondsUntilTrimmed = async (): Promise<number> => {
+      await events.publish(added(0));
+      let seconds = 0;
+      for (; (await countEvents()) > 1; seconds++) await cluster.advance(1_000);
+      return seconds;
+    };
+    const value = encodeEvent({ id: 'id', type: 'Added', timeMs: kv.clock.wallMs() });
+    for (const _batch of upTo(27)) await kv.batch(upTo(1_000).map(() => ({ putStamped: keys.eventsPrefix, value })));
+    await secondsUntilTrimmed();
+    expect(await secondsUntilTrimmed()).toBeLessThan(25);
+    expect(await secondsUntilTrimmed()).toBeGreaterThan(25);
+  }));
+
 test('the records of once', async () => {
   const backlog = await measureBacklog((kv) => {
     const apply = once(kv, 'once/', { keepMs });

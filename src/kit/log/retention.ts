@@ -10,9 +10,10 @@ import { isTransient } from '../common/commit.js';
 import { needsTrimming, parseLogSettings, retentionMsOf, type LogKeys } from './layout.js';
 import type { LogStore } from './store.js';
 import { trimPublishedEvents } from './trim-events.js';
-import type { TrimChain, TrimOutcome, TrimRound } from './trim-round.js';
+import { batchKeysMax, type TrimChain, type TrimOutcome, type TrimRound } from './trim-round.js';
 import { trimFinishedStreams } from './trim-streams.js';
 
+const trimIntervalMsMin = 1_000;
 const trimIntervalMsMax = 60_000;
 const retryMsMax = 2_000;
 /** How long the rounds of a `TrimChain` rely on one reading of the cursors. */
@@ -43,12 +44,14 @@ export function startTrimming(store: LogStore): void {
 async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise<void> {
   const { kv, keys, keepMs = Infinity } = store;
   const intervalMs = Math.min(keepMs, trimIntervalMsMax);
-  let retryMs = Infinity;
-  while (await sleepUnlessAborted(kv.clock, Math.min(retryMs, intervalMs) * (0.5 + kv.clock.random() / 2))) {
+  let [pauseMs, lastPassEndMs] = [Infinity, kv.clock.nowMs()];
+  while (await sleepUnlessAborted(kv.clock, Math.min(pauseMs, intervalMs) * (0.5 + kv.clock.random() / 2))) {
     logs.set(keys.prefix, false);
     try {
-      const outcome = await trimAll(kv, keys);
-      retryMs = Infinity;
+      const chain: TrimChain = {};
+      const outcome = await trimAll(kv, keys, chain);
+      pauseMs = timeToFillBatch(chain.stepCount, kv.clock.nowMs() - lastPassEndMs);
+      lastPassEndMs = kv.clock.nowMs();
       // A restore can remove the settings key (`about`). Running publishers check that key only once and
       // would not notice, so it is created again here.
       if (outcome === 'unconfigured') await store.createSettingsIfMissing();
@@ -58,10 +61,15 @@ async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise
       // publishers.
       if (KvorumError.is(error, 'DENIED')) break;
       // Requests time out when the cluster is busy, which is also when the log grows fastest.
-      retryMs = isTransient(error) ? retryMsMax : Infinity;
+      pauseMs = isTransient(error) ? retryMsMax : Infinity;
     }
   }
   logs.delete(keys.prefix);
+}
+
+/** A busy log is trimmed whenever about one batch has expired. A whole minute's deletions would slow its writers for long. */
+function timeToFillBatch(stepCount: number | undefined, elapsedMs: number): number {
+  return stepCount === undefined ? Infinity : Math.max(trimIntervalMsMin, (elapsedMs * batchKeysMax) / stepCount);
 }
 
 /** Deletes one batch each of the finished streams and the published events that have expired. */
@@ -75,9 +83,10 @@ export async function trim(kv: Kvorum, keys: LogKeys, chain: TrimChain = {}): Pr
 }
 
 /** Trims until nothing more has expired, or another process has trimmed first. */
-export async function trimAll(kv: Kvorum, keys: LogKeys): Promise<TrimOutcome> {
+export async function trimAll(kv: Kvorum, keys: LogKeys, chain: TrimChain = {}): Promise<TrimOutcome> {
   for (;;) {
-    const [chain, untilMs] = [{}, kv.clock.nowMs() + chainMsMax];
+    const untilMs = kv.clock.nowMs() + chainMsMax;
+    chain.followerProgress = undefined;
     let outcome = await trim(kv, keys, chain);
     // A later round may wait only because it does not know that the followers have advanced.
     if (outcome !== 'trimmed') return outcome;

@@ -51,6 +51,8 @@ export interface TrimChain {
   /** The `modRevision` of `about` after the last round. */
   aboutRevision?: number | undefined;
   followerProgress?: FollowerProgress | undefined;
+  /** The steps of all their successful commits. */
+  stepCount?: number;
 }
 
 export interface FollowerProgress {
@@ -97,6 +99,8 @@ export async function commitTrim(
     success: [...success, { put: keys.settingsKey, value: JSON.stringify({ ...about, ...changes }) }],
   };
   const { succeeded, revision } = await sendUsingReserve(transaction, keys.settingsKey, (sent) => kv.txn(sent));
-  if (succeeded) chain.aboutRevision = revision;
-  return succeeded ? 'trimmed' : 'waiting';
+  if (!succeeded) return 'waiting';
+  chain.aboutRevision = revision;
+  chain.stepCount = (chain.stepCount ?? 0) + transaction.success.length;
+  return 'trimmed';
 }
