@@ -105,6 +105,7 @@ export type {
   WatchSelection,
   WriteOptions,
 } from './options.js';
+export type { NodeWarning, NodeWarningKind } from '../wire/clients/warnings.js';
 export type { Lease, LeaseReport, RegisterFunction, Registration } from './leases/types.js';
 export type * from './access/types.js';
 export type { ClusterMember, Members } from './members/types.js';

@@ -5,6 +5,7 @@
 
 import type { Revision } from '../kv/commands.js';
 import type { NodeStatus } from '../wire/clients/status.js';
+import type { NodeWarning } from '../wire/clients/warnings.js';
 import type { Codec, CodecName } from './collections/codecs.js';
 import type { ClientLimits } from './engine/limits.js';
 import type { Entry } from './entry.js';
@@ -692,6 +693,8 @@ export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'node
   readonly reachable: boolean;
   /** Why it is not reachable. */
   readonly reason?: string;
+  /** The warnings that `trouble` joins, each with its kind. Absent from a node of 0.8.0 or older, or through one. */
+  readonly warnings?: readonly NodeWarning[];
   /** Free space on its disk. Like the next two fields, absent for a node of an older version. */
   readonly diskFreeBytes?: number;
   /** Why it would reject writes that add data when it is the leader. Absent if it has enough space. */
@@ -707,6 +710,11 @@ export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'node
   readonly priority?: number;
   /** The round trips that it has measured to the members that it is connected to, by their ids. */
   readonly roundTrips?: readonly { readonly to: string; readonly durationMs: number }[];
+  /**
+   * The kind of `spaceShortage`: `disk` if the disk or the log is nearly full, and otherwise `quota`. Absent whenever
+   * `warnings` is.
+   */
+  readonly spaceShortageKind?: 'disk' | 'quota';
 }
 
 /** The result of `status`: the leader, the quorum and each node's report. */

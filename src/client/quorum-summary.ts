@@ -1,17 +1,15 @@
 // Derives the quorum fields of the cluster status from the responses of the nodes.
 
-import type { NodeHealth, NodeStatus } from '../wire/clients/status.js';
-import type { ClusterStatus, NodeReport } from './options.js';
+import type { StatusResponse } from '../wire/clients/responses.js';
+import type { NodeHealth } from '../wire/clients/status.js';
+import { findShortageKind, listWarnings, type SpaceFields } from './older-warnings.js';
+import type { ClusterStatus } from './options.js';
 
-export interface NodeHealthReport {
-  readonly status: NodeStatus;
+export interface NodeHealthReport extends Pick<StatusResponse, 'status' | 'warnings' | 'spaceShortageKind'> {
   readonly health: NodeHealth;
 }
 
 type Member = NodeHealth['members'][number];
-
-/** Release 0.3.0 counts itself as available while its log hangs, and reports the hang only with these words. */
-const hungLogWarning = 'the disk is hung';
 
 /**
  * Quorum information from the best-informed node: in the highest term, the leader, or else a node with a quorum.
@@ -36,7 +34,8 @@ export function summarizeQuorum(
   const ownViewOf = ({ nodeId }: Member): NodeHealthReport[] => views.filter(({ status }) => status.nodeId === nodeId);
   const isAvailable = (member: Member): boolean => member.isAvailable && !ownViewOf(member).some(reportsOwnFault);
   const isDependable = (member: Member): boolean =>
-    isAvailable(member) && !ownViewOf(member).some(({ health }) => isShortOfSpace(health));
+    isAvailable(member) &&
+    !ownViewOf(member).some(({ health, spaceShortageKind }) => isShortOfSpace({ ...health, spaceShortageKind }));
   const idsOf = (some: readonly Member[]): string[] => some.map(({ nodeId }) => nodeId);
   const learners = members.filter(({ role }) => role === 'learner' || role === 'newcomer');
   const notJoined = new Set(views.flatMap(({ health }) => health.notJoined));
@@ -54,17 +53,14 @@ export function summarizeQuorum(
  * Whether the node's disk or log is nearly full. The store quota does not count: it is the same on every member, so
  * it does not make a failure more likely. A node that is short of both reports its disk.
  */
-export function isShortOfSpace({
-  spaceShortage,
-  quota,
-}: Pick<NodeReport, 'spaceShortage' | 'quota'> | NodeHealth): boolean {
-  if (spaceShortage === undefined) return false;
-  return quota === undefined || quota.dataBytes < quota.quotaBytes || spaceShortage.includes('disk');
+export function isShortOfSpace(node: SpaceFields): boolean {
+  return findShortageKind(node) === 'disk';
 }
 
-function reportsOwnFault({ status, health }: NodeHealthReport): boolean {
-  const own = health.members.find(({ nodeId }) => nodeId === status.nodeId);
-  return own?.isAvailable === false || status.trouble.includes(hungLogWarning);
+/** Release 0.3.0 counts itself as available while its log hangs, and reports the hang only in a warning. */
+function reportsOwnFault({ status: { nodeId, trouble }, health, warnings }: NodeHealthReport): boolean {
+  const own = health.members.find((member) => member.nodeId === nodeId);
+  return own?.isAvailable === false || listWarnings({ warnings, trouble }).some(({ kind }) => kind === 'hungDisk');
 }
 
 /** The voters that count, beyond a majority. During a change, both the old and the new voters need one. */

@@ -131,8 +131,8 @@ export class StatusRound {
   }
 
   private isAvailable(nodeId: string | undefined): boolean {
-    const views = [...this.responsesByNode.values()].flatMap(({ status, health }) =>
-      health ? [{ status, health }] : [],
+    const views = [...this.responsesByNode.values()].flatMap(({ health, ...response }) =>
+      health ? [{ ...response, health }] : [],
     );
     return nodeId !== undefined && summarizeQuorum(views, undefined).unavailable?.includes(nodeId) === false;
   }

@@ -23,14 +23,16 @@ export async function readStatus(
       if (isFinalRejection(result)) denial = result;
       return { id: nodeId ?? address, address, reachable: false, reason: result.message };
     }
-    const { status, health, placement } = result;
-    if (health !== undefined) views.push({ status, health });
+    const { status, health, placement, warnings, spaceShortageKind } = result;
+    if (health !== undefined) views.push({ ...result, health });
     return {
       id: status.nodeId,
       address,
       reachable: true,
       ...toNodeReportFields(status),
+      ...(warnings === undefined ? {} : { warnings }),
       ...capacityFields(health),
+      ...(spaceShortageKind === undefined ? {} : { spaceShortageKind }),
       ...placementFields(placement),
     };
   });

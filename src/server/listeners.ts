@@ -11,6 +11,7 @@ import { HealthListener } from '../transport/health.js';
 import { defaultTransportLimits, type TransportLimits } from '../transport/limits.js';
 import type { TlsPolicy } from '../transport/tls-policy.js';
 import { WebSocketNetwork } from '../transport/websocket-network.js';
+import type { NodeWarning } from '../wire/clients/warnings.js';
 import { splitAddress } from './config/address.js';
 import { loadDenyList, loadTlsPolicy, tlsFilesVersion, type TlsConfig } from './config/tls.js';
 import type { NodeEvent } from './events.js';
@@ -18,6 +19,7 @@ import { checkInsecureListen, isLoopback, listenWhenResolvable } from './listen-
 import { CertificateReloader } from './tls/cert-reloader.js';
 import { ClientExpiries } from './tls/client-expiries.js';
 import { systemClock, systemTimers } from './platform.js';
+import { toWarnings } from './warnings.js';
 
 export interface ListenerOptions {
   readonly nodeId: string;
@@ -101,11 +103,12 @@ export class Listeners {
     return this.exposedAddress !== undefined && this.dependencies.isAccessEnabled?.() !== true;
   }
 
-  /** Warnings for the status; empty if there are none. */
-  get warnings(): string {
-    const own = this.certificates?.warnings ?? '';
-    if (own !== '' || !this.isExposed) return own;
-    return `client authentication is off: anyone who can reach ${this.exposedAddress} has full access`;
+  /** Warnings for the status. */
+  get warnings(): NodeWarning[] {
+    const own = toWarnings('certificate', this.certificates?.warnings);
+    if (own.length > 0 || !this.isExposed) return own;
+    const message = `client authentication is off: anyone who can reach ${this.exposedAddress} has full access`;
+    return [{ kind: 'noAuthentication', message }];
   }
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */

@@ -16,7 +16,8 @@ import { AccessControlMarker } from '../storage/data-dir/access-marker.js';
 import { isNoSpace } from '../storage/disk/errno.js';
 import type { Wal } from '../storage/wal/wal.js';
 import type { Member, ServerHello } from '../wire/clients/responses.js';
-import type { NodeStatus } from '../wire/clients/status.js';
+import type { LocalStatus } from '../wire/clients/status.js';
+import type { NodeWarning } from '../wire/clients/warnings.js';
 import type { BootstrapRecord } from '../wire/commands/entry-codec.js';
 import type { EtcdEndpoint, StoreProbeFrame } from '../wire/peers/frames.js';
 import type { SnapshotFrame } from '../wire/snapshots/frames.js';
@@ -56,6 +57,7 @@ import { Services, type ServicesOptions } from './services.js';
 import { collectSnapshotStats, type SnapshotStats } from './snapshots/stats.js';
 import { Inspector, type Holding, type HoldingKind } from './usage/inspector.js';
 import { UsageMeter } from './usage/meter.js';
+import { toWarnings } from './warnings.js';
 
 export interface NodeOptions extends ServicesOptions {
   readonly env: ServerEnv;
@@ -74,8 +76,8 @@ export interface NodeOptions extends ServicesOptions {
   readonly initialAccess?: string | undefined;
   /** Stream topics in addition to the built-in ones. */
   readonly topics?: StreamTopics;
-  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly warnings?: () => string;
+  /** Warnings from outside the node, such as an expiring certificate. */
+  readonly warnings?: () => readonly NodeWarning[];
   /** The client connections of all APIs. */
   readonly listConnections?: () => Iterable<Holding>;
   /** Whether the usage of each user is counted all the time, for the metrics. */
@@ -202,8 +204,7 @@ export class ServerNode {
       formatSupport: options.formatSupport,
       version: options.version,
       pid: options.pid,
-      warnings: () =>
-        [this.storageCalls.warning, view.clusterCloneWarning, options.warnings?.()].filter(Boolean).join('; '),
+      warnings: () => this.listWarnings(),
       otherClusterWarning: options.otherClusterWarning,
       onReplicaStarted: options.onReplicaStarted,
       clients: this.allClients(),
@@ -283,6 +284,14 @@ export class ServerNode {
     else if (replica === undefined) verdict(`the node is not a running member yet: ${this.status().state}`);
     else if (this.hasStoppedServing) verdict(corruptStoreMessage);
     else replica.readiness.check((reason) => verdict(reason ?? this.checkFirstReadiness(replica)));
+  }
+
+  private listWarnings(): NodeWarning[] {
+    return [
+      ...toWarnings('hungStorageCall', this.storageCalls.warning),
+      ...toWarnings('doubtfulAddress', this.options.view.clusterCloneWarning),
+      ...(this.options.warnings?.() ?? []),
+    ];
   }
 
   private checkFirstReadiness({ raft, availability }: Replica): string | undefined {
@@ -501,7 +510,7 @@ export class ServerNode {
     return index;
   }
 
-  status(): NodeStatus {
+  status(): LocalStatus {
     return this.lifecycle.status();
   }
 

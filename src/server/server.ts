@@ -17,7 +17,7 @@ import { withSyncTracking } from '../storage/disk/sync-tracking.js';
 import type { TransportLimits } from '../transport/limits.js';
 import type { Member } from '../wire/clients/responses.js';
 import { scrubTopic } from '../wire/clients/scrubs.js';
-import type { NodeStatus } from '../wire/clients/status.js';
+import type { LocalStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRuleText } from '../wire/node-id.js';
 import { encodeInitialAccess } from '../wire/commands/access.js';
 import { checkFitsBootstrap, checkInitialAccess, denyAccessUntilMember } from './access/initial-access.js';
@@ -32,6 +32,7 @@ import { etcdListenAddress } from './config/etcd.js';
 import { changedSettings, type NodeConfig } from './config/node-config.js';
 import { createNodeBackupScheduler } from './backup/node-scheduler.js';
 import type { RestorePlan } from '../kv/backup/types.js';
+import type { NodeWarning } from '../wire/clients/warnings.js';
 import { checkNoUnfinishedRestore } from './backup/restore-marker.js';
 import { checkMayRestore, restoreNode } from './backup/restore-node.js';
 import { Listeners, loadTls, type ListenerOptions, type LoadedTls } from './listeners.js';
@@ -62,6 +63,7 @@ import { readOpenFileLimit } from './resources/open-files.js';
 import { beginStandaloneCall } from './resources/storage-calls.js';
 import { createLimitMonitor, listConnections } from './usage/node-limits.js';
 import { packageVersion } from './version.js';
+import { toWarnings } from './warnings.js';
 
 /** Options of `startServer`. */
 export interface ServerOptions {
@@ -162,7 +164,7 @@ export interface RunningServer {
    */
   stop(): Promise<void>;
   /** The node's current local status. */
-  status(): NodeStatus;
+  status(): LocalStatus;
   /** Snapshot bytes received, for the progress display of `kvorum start`. @internal */
   snapshotBytes(): number;
   /** How far the arriving snapshot is, for the same display. @internal */
@@ -344,7 +346,7 @@ async function startInDirectory(
     env: { ...systemEnv, disk: applyDiskWrappers(directory, options), network, report: logs.log.report },
     events,
     ...staticNodeOptions(options),
-    warnings: () => joinWarnings(listeners.warnings, jwtVerifier?.warning, backups?.stats.failure, findings(checks)),
+    warnings: () => [...listeners.warnings, ...findings(jwtVerifier?.warning, backups?.stats.failure, checks)],
     listConnections: () => listConnections(network),
     avoidsLeading: () => pendingRepair.warning !== '',
     onReplicaStarted: () => pendingRepair.onReplicaStarted(),
@@ -422,13 +424,19 @@ function staticNodeOptions(
   };
 }
 
-function joinWarnings(...warnings: readonly (string | undefined)[]): string {
-  return warnings.filter(Boolean).join('; ');
-}
-
-/** The warnings about what the background checks have found, in this process or an earlier one. */
-function findings({ pendingRepair, otherClusters, limitMonitor }: ReturnType<typeof createBackgroundChecks>): string {
-  return joinWarnings(pendingRepair.warning, otherClusters.supersededWarning, limitMonitor.warnings);
+/** The warnings about what the background work has found, in this process or an earlier one. */
+function findings(
+  jwtKeysWarning: string | undefined,
+  backupFailure: string | undefined,
+  { pendingRepair, otherClusters, limitMonitor }: ReturnType<typeof createBackgroundChecks>,
+): NodeWarning[] {
+  return [
+    ...toWarnings('jwtKeys', jwtKeysWarning),
+    ...toWarnings('backupFailed', backupFailure),
+    ...toWarnings('pendingRepair', pendingRepair.warning),
+    ...toWarnings('superseded', otherClusters.supersededWarning),
+    ...limitMonitor.warnings,
+  ];
 }
 
 /** The background checks of the node's data, its members' addresses and its limits. */

@@ -36,6 +36,8 @@ export interface FrameDefinition<T extends HasKind> {
   /** Throws `PROTOCOL` for a malformed frame. */
   readonly decode: (positions: WireArray) => T;
   readonly fastPath?: FastPath<T>;
+  /** Set by `extendFrame`: the first declaration, and all the fields that were added to it. */
+  readonly extension?: { readonly base: FrameDefinition<HasKind>; readonly fields: Fields };
 }
 
 export interface HasKind {
@@ -77,9 +79,29 @@ type ExtendedFrame<T, L extends Fields> = Flatten<T & { readonly [N in keyof L]?
 
 /**
  * Extends a frame with optional trailing fields from a later format level. They are sent only if one is set,
- * so older receivers can still read the frame without them.
+ * so older receivers can still read the frame without them. An extended frame can be extended again: a frame that
+ * sets none of the new fields keeps its encoding.
  */
 export function extendFrame<T extends HasKind, L extends Fields>(
+  declared: FrameDefinition<T>,
+  later: L,
+): FrameDefinition<ExtendedFrame<T, L>> {
+  if (declared.extension === undefined) return appendFields(declared, later);
+  type Extended = FrameDefinition<ExtendedFrame<T, L>>;
+  const { base, fields } = declared.extension;
+  const narrow = declared as unknown as Extended;
+  const wide = appendFields(base, { ...fields, ...later }) as unknown as Extended;
+  const names = Object.keys(later);
+  const narrowArity = base.arity + Object.keys(fields).length;
+  const isWide = (given: Readonly<Record<string, unknown>>) => names.some((name) => given[name] !== undefined);
+  return {
+    ...wide,
+    encode: (given) => (isWide(given) ? wide : narrow).encode(given),
+    decode: (positions) => (positions.slice(narrowArity).some(isPresent) ? wide : narrow).decode(positions),
+  };
+}
+
+function appendFields<T extends HasKind, L extends Fields>(
   declared: FrameDefinition<T>,
   later: L,
 ): FrameDefinition<ExtendedFrame<T, L>> {
@@ -92,6 +114,7 @@ export function extendFrame<T extends HasKind, L extends Fields>(
     number,
     kind,
     arity,
+    extension: { base: declared as unknown as FrameDefinition<HasKind>, fields: later },
     encode: (given) => {
       const positions = [...encode(given as unknown as T)];
       const values = given as unknown as Readonly<Record<string, unknown>>;
@@ -107,27 +130,6 @@ export function extendFrame<T extends HasKind, L extends Fields>(
         L
       >;
     },
-  };
-}
-
-/**
- * Like `extendFrame`, with a second set of trailing fields for a still later version. A frame that sets none of
- * `latest` is encoded as `extendFrame` encodes it.
- */
-export function extendFrameTwice<T extends HasKind, L extends Fields, M extends Fields>(
-  declared: FrameDefinition<T>,
-  later: L,
-  latest: M,
-): FrameDefinition<ExtendedFrame<T, L & M>> {
-  const narrow = extendFrame(declared, later) as unknown as FrameDefinition<ExtendedFrame<T, L & M>>;
-  const wide = extendFrame(declared, { ...later, ...latest });
-  const names = Object.keys(latest);
-  const narrowArity = declared.arity + Object.keys(later).length;
-  const isWide = (given: Readonly<Record<string, unknown>>) => names.some((name) => given[name] !== undefined);
-  return {
-    ...narrow,
-    encode: (given) => (isWide(given) ? wide : narrow).encode(given),
-    decode: (positions) => (positions.slice(narrowArity).some(isPresent) ? wide : narrow).decode(positions),
   };
 }
 

@@ -11,7 +11,8 @@ import {
 } from '../../src/cli/doctor/observation.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import { KvorumError, type ClusterStatus } from '../../src/client/index.js';
-import { formatLimitWarning } from '../../src/base/limit-warning.js';
+import { formatLimitWarning } from '../../src/server/usage/limit-monitor.js';
+import type { NodeWarningKind } from '../../src/wire/clients/warnings.js';
 
 type Values = Record<string, number>;
 
@@ -320,7 +321,19 @@ test('a check without data is skipped, not passed', () => {
   expect(checks.find(({ name }) => name === 'disk-space')?.status).toBe('skipped');
 });
 
-test('a limit that is nearly reached is advisory, unlike the warnings around it', () => {
+test('the kind of a warning decides whether it is advisory, whatever its text', () => {
+  const limitText = formatLimitWarning('watches', { used: 1, limit: 1, scope: 'a user', setting: 'its limits' });
+  const diagnoseWith = (kind: NodeWarningKind, message: string) =>
+    diagnose(observationWith({ node: { trouble: message, warnings: [{ kind, message }] } }));
+  expect(diagnoseWith('clientLimit', 'reworded')).toMatchObject({
+    status: 'ok',
+    findings: [{ message: 'it reports: reworded', advisory: true }],
+  });
+  expect(diagnoseWith('backupFailed', limitText).status).toBe('warning');
+  expect(diagnoseWith('ofALaterRelease' as NodeWarningKind, 'new').status).toBe('warning');
+});
+
+test("an older node's limit that is nearly reached is advisory, unlike the warnings around it", () => {
   const usage = { used: 1, limit: 1, scope: 'a user', setting: 'its limits' };
   const near = (['watches', 'connections'] as const).map((kind) => formatLimitWarning(kind, usage));
   const diagnoseWith = (...warnings: string[]) => diagnose(observationWith({ node: { trouble: warnings.join('; ') } }));

@@ -32,6 +32,16 @@ test.each<[string, object, object, [string[], boolean, number]]>([
   expect([summary.unavailable, summary.hasQuorum, summary.failuresTolerated]).toEqual(expected);
 });
 
+test.each<[string, object, Partial<NodeHealthReport>, [string[], number]]>([
+  ['a hung disk', { trouble: 'reworded' }, { warnings: [{ kind: 'hungDisk', message: 'reworded' }] }, [['n2'], 0]],
+  ['a failed backup', hung, { warnings: [{ kind: 'backupFailed', message: hung.trouble }] }, [[], 1]],
+  ['a full disk', { ...atQuota, spaceShortage: 'reworded' }, { spaceShortageKind: 'disk' }, [[], 0]],
+  ['the store quota', { ...atQuota, ...full }, { spaceShortageKind: 'quota' }, [[], 1]],
+])('a follower that sends the kind for %s is not judged by its text', (_name, texts, kinds, expected) => {
+  const summary = summarizeQuorum([reportOf('n1'), { ...reportOf('n2', texts), ...kinds }, reportOf('n3')], 'n1');
+  expect([summary.unavailable, summary.failuresTolerated]).toEqual(expected);
+});
+
 test('the doctor names the voter whose shortage of space leaves no failure tolerated', () => {
   const status = { leader: 'n1', ...summarizeQuorum([reportOf('n1'), reportOf('n2', full)], 'n1') };
   const nodes = ids.map((id) => ({ id, reachable: true, ...(id === 'n2' && full) }));

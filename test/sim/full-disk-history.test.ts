@@ -80,6 +80,8 @@ test('a shortage that history did not cause costs none, and its failed writes ar
   await c.advance(65_000);
   expect(await errorOf(kv.put('a', '1'))).toMatchObject({ code: 'NO_SPACE' });
   expect(await kv.get('doc', { revision: 1 })).toBeDefined();
-  expect((await kv.status()).nodes[0]?.trouble).toContain('dropping history would not free that much');
+  const [{ trouble, warnings, spaceShortageKind } = expect.unreachable()] = (await kv.status()).nodes;
+  expect(trouble).toContain('dropping history would not free that much');
+  expect([warnings, spaceShortageKind]).toEqual([[{ kind: 'historyOnLowDisk', message: trouble }], 'disk']);
   expect(metricOf(c, 'writes_failed_total')).toContainEqual({ label: 'no_space', value: 1 });
 });

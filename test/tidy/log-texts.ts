@@ -1,24 +1,37 @@
-// The simulator and the chaos harness must branch on a node's events, never on its log text. Otherwise
-// rewording a message could silently disable a fault.
+// Code must branch on codes, kinds and events, never on the text of a message. Otherwise rewording a message could
+// silently change an exit code, or disable a fault of the simulator.
 
 import ts from 'typescript';
 import { locationOf, visit, type Source } from './sources.js';
 
-const directories = ['src/sim/', 'src/chaos/', 'src/cli/sim/', 'src/cli/commands/chaos/', 'src/cli/commands/sim'];
+/** Files that may read a message, with the reason. */
+const allowedFiles: Readonly<Record<string, string>> = {
+  'src/client/older-warnings.ts': 'nodes up to 0.8.0 send their warnings without kinds',
+  'src/client/collections/schema.ts': "zod's errors have no code",
+  'src/client/links/tls.ts': "Node's TLS errors have no distinct codes, and only their description depends on this",
+  'src/kit/task/admin/failure-filter.ts': "the user's own search for a text",
+  'src/storage/disk/descriptors.ts': "LevelDB reports the system's error only as text",
+  'src/storage/leveldb/store.ts': 'LevelDB names a corrupt file only in its message',
+};
 
-/** Identifiers that hold log text. */
-const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'line']);
-const searches = new Set(['startsWith', 'endsWith', 'includes', 'indexOf', 'match', 'search']);
+/** Identifiers that hold a message. */
+const texts = new Set(['message', 'msg', 'lastLine', 'logLine', 'warning', 'trouble', 'spaceShortage', 'difference']);
+/** Here, a `line` is a line of a node's log. */
+const harnesses = ['src/sim/', 'src/chaos/', 'src/cli/sim/', 'src/cli/commands/chaos/', 'src/cli/commands/sim'];
+const searches = new Set(['startsWith', 'endsWith', 'includes', 'indexOf', 'match', 'matchAll', 'search']);
 const comparisons = new Set([ts.SyntaxKind.EqualsEqualsEqualsToken, ts.SyntaxKind.ExclamationEqualsEqualsToken]);
 
-/** Finds code that searches the text of a log line or error, or compares it with a literal. */
+/** Finds code that searches the text of a log line, warning or error, or compares it with a literal. */
 export function checkLogTexts(sources: readonly Source[]): string[] {
   const violations: string[] = [];
-  for (const source of sources.filter(({ path }) => directories.some((directory) => path.startsWith(directory)))) {
+  for (const source of sources.filter(({ path }) => path.startsWith('src/') && !(path in allowedFiles))) {
+    const isHarness = harnesses.some((directory) => source.path.startsWith(directory));
     visit(source.tree, (node) => {
       const text = searchedBy(node) ?? comparedBy(node);
-      if (text === undefined || !texts.has(lastNameOf(text))) return;
-      violations.push(`${locationOf(source, node)}: goes by ${text.getText()}: go by the kind of an event`);
+      if (text === undefined) return;
+      const name = lastNameOf(text);
+      if (texts.has(name) || (isHarness && name === 'line'))
+        violations.push(`${locationOf(source, node)}: decides by ${text.getText()}: decide by a code or a kind`);
     });
   }
   return violations;

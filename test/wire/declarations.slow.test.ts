@@ -109,6 +109,23 @@ describe('a declared frame', () => {
     }
   });
 
+  it('keeps each earlier encoding when it is extended again', () => {
+    const once = extendFrame(defineFrame(1, 'sum', { count }), { a: count });
+    const thrice = extendFrame(extendFrame(once, { b: count }), { c: count });
+    const encodings: [object, unknown[]][] = [
+      [{}, [1, 1]],
+      [{ a: 2 }, [1, 1, 2]],
+      [{ b: 3 }, [1, 1, null, 3]],
+      [{ a: 2, c: 4 }, [1, 1, 2, null, 4]],
+    ];
+    for (const [later, expected] of encodings) {
+      const frame = { kind: 'sum' as const, count: 1, ...later };
+      const positions = sent(thrice.encode(frame));
+      expect([positions, thrice.decode(positions)]).toEqual([expected, frame]);
+    }
+    expect(thrownErrorIfAny(() => thrice.decode([1, 1, 2, 3, null]))?.code).toBe('PROTOCOL');
+  });
+
   it('for a heartbeat response is longer only with a lease promise', () => {
     const { heartbeatResult } = raftFrames;
     const plainly = { from: 'n2', to: 'n1', term: 3, round: 4, commitIndex: 5, commitTerm: 2 };

@@ -200,9 +200,10 @@ describe('a hello', () => {
         acceptsConditionDetails: true,
         inspects: true,
         acceptsWriteLimits: true,
+        listsWarnings: true,
       },
       client: {},
-      server: { earlierIds: ['c0'], relays: true, probesVoters: true, inspects: true },
+      server: { earlierIds: ['c0'], relays: true, probesVoters: true, inspects: true, listsWarnings: true },
     }[name];
     const whole = { ...(known as object), ...later };
     const positions = unpackArray(encode?.([whole as never]) ?? text)[0] as WireValue[];

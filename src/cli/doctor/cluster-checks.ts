@@ -2,8 +2,8 @@
 // and the nodes' own warnings.
 
 import { describeLink } from '../../base/failure-tolerance.js';
+import { listWarnings } from '../../client/older-warnings.js';
 import { isShortOfSpace } from '../../client/quorum-summary.js';
-import { splitLimitWarnings } from '../../base/limit-warning.js';
 import { listMissingLinks } from '../member-links.js';
 import { describeOtherClusters } from '../other-clusters.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';
@@ -194,20 +194,22 @@ export function checkVersions({ nodes }: ClusterObservation): CheckResult {
 
 export function checkWarnings({ nodes }: ClusterObservation): CheckResult {
   return checkEachNode(nodes, (node) => {
-    const { reachable, trouble = '', difference } = node;
+    const { reachable, difference } = node;
     if (!reachable) return undefined;
     const problems: Problem[] = [];
     if (difference !== undefined && !reportsOtherCluster(node)) {
       const advice = 'Keep a copy of every data directory, then replace the member that differs from the majority.';
       problems.push(criticalProblem(`the members have diverged: ${difference}`, advice));
     }
-    const { nearLimits, others } = splitLimitWarnings(trouble);
+    const warnings = listWarnings(node);
+    const nearLimits = warnings.filter(({ kind }) => kind === 'clientLimit');
+    const others = warnings.flatMap((warning) => (nearLimits.includes(warning) ? [] : warning.message)).join('; ');
     if (others !== '')
       problems.push(warningProblem(`it reports: ${others}`, "If no other finding explains this, read the node's log."));
     // A limit may fit its service exactly, which must not fail a deployment's check.
-    for (const warning of nearLimits) {
+    for (const { message } of nearLimits) {
       const advice = 'Unless this is intended, find the leak or raise the limit.';
-      problems.push({ ...warningProblem(`it reports: ${warning}`, advice), advisory: true });
+      problems.push({ ...warningProblem(`it reports: ${message}`, advice), advisory: true });
     }
     return { measurement: problems.length === 0 ? 'none' : 'some', problems };
   });

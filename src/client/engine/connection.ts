@@ -7,7 +7,7 @@ import { AscendingMap } from '../../base/ascending-map.js';
 import { assertNever } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';
 import { leaseReserveRequests } from '../../base/scheduling/write-scheduler.js';
-import { forOlderRelease } from '../../wire/clients/requests.js';
+import { forOlderRelease, withoutWarningsRequest } from '../../wire/clients/requests.js';
 import { decodeServerFrames } from '../../wire/clients/response-codec.js';
 import {
   isResponseFrame,
@@ -91,6 +91,8 @@ export class Connection implements LinkOwner, RequestConnection {
   canInspect = false;
   /** Whether the node accepts the fields that `forOlderRelease` removes. */
   private probesVoters = false;
+  /** Whether it accepts the field that `withoutWarningsRequest` removes. */
+  private listsWarnings = false;
   /** The leader according to this node, while the connection is ready. */
   leaderId: string | undefined = undefined;
   leaderTerm = 0;
@@ -269,7 +271,13 @@ export class Connection implements LinkOwner, RequestConnection {
     if (this.link !== undefined) this.context.env.network.onRequest?.(this.link, requestId, request);
     if (!request.isWrite) this.outstandingReadCount++;
     const frame = request.buildFrame(requestId, nowMs);
-    this.outbox.add(this.probesVoters ? frame : forOlderRelease(frame), request, request.bytes);
+    this.outbox.add(this.toDecodable(frame), request, request.bytes);
+  }
+
+  /** The request without the fields that the node's release cannot decode. */
+  private toDecodable<T extends { readonly kind: string }>(frame: T): T {
+    if (this.listsWarnings) return frame;
+    return this.probesVoters ? withoutWarningsRequest(frame) : forOlderRelease(frame);
   }
 
   forgetRequest(request: SentRequest, isSilent: boolean): void {
@@ -486,6 +494,7 @@ export class Connection implements LinkOwner, RequestConnection {
     this.nodeId = hello.nodeId;
     this.formatLevelMax = hello.formatLevelMax;
     this.canRelay = hello.relays === true;
+    this.listsWarnings = hello.listsWarnings === true;
     this.canInspect = hello.inspects === true;
     this.probesVoters = hello.probesVoters === true;
     this.mayBeProxy = !hello.members.some(({ address }) => address === this.address);

@@ -264,6 +264,7 @@ const traitsByRequestKind = {
       requestId,
       timeoutMs,
       wantsPlacement: true,
+      wantsWarnings: true,
       ...(nodeId === undefined ? {} : { nodeId }),
     }),
   },

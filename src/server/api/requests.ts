@@ -113,7 +113,7 @@ export class Requests {
         this.options.login(caller, frame);
         return;
       case 'status':
-        this.options.statusRequests.submit(caller, frame.requestId, frame.wantsPlacement);
+        this.options.statusRequests.submit(caller, frame.requestId, frame);
         return;
       case 'raiseFormat':
         this.receiveUpgrade(caller, frame);

@@ -1,7 +1,8 @@
 // Serves status requests. They are cheap to send and costly to serve, so the status is computed once per tick
 // and each tick sends a bounded number of responses. One caller's requests never delay other work.
 
-import type { NodeHealth, NodePlacement, NodeStatus } from '../../wire/clients/status.js';
+import type { LocalStatus, NodeHealth, NodePlacement } from '../../wire/clients/status.js';
+import type { SpaceShortageKind } from '../../wire/clients/warnings.js';
 import { errorResponse, type Caller } from './caller.js';
 
 /** Pending status requests per caller. */
@@ -10,15 +11,22 @@ const requestsPerCallerMax = 16;
 /** Responses per tick. Encoding one takes tens of microseconds. */
 const responsesPerTickMax = 32;
 
-interface PendingStatus {
-  readonly caller: Caller;
-  readonly requestId: number;
-  readonly wantsPlacement: boolean;
+/** The optional parts that a request asks for. */
+interface WantedParts {
+  readonly wantsPlacement?: boolean | undefined;
+  readonly wantsWarnings?: boolean | undefined;
 }
 
+interface PendingStatus extends WantedParts {
+  readonly caller: Caller;
+  readonly requestId: number;
+}
+
+type Health = NodeHealth & { readonly spaceShortageKind?: SpaceShortageKind | undefined };
+
 export interface StatusRequestsOptions {
-  status(): NodeStatus;
-  health(): NodeHealth;
+  status(): LocalStatus;
+  health(): Health;
   placement(): NodePlacement;
   /** Requests a call to `flush` at the end of this tick. */
   scheduleFlush(): void;
@@ -33,7 +41,7 @@ export class StatusRequests {
     this.options = options;
   }
 
-  submit(caller: Caller, requestId: number, wantsPlacement = false): void {
+  submit(caller: Caller, requestId: number, { wantsPlacement, wantsWarnings }: WantedParts = {}): void {
     const count = this.requestCountByCaller.get(caller) ?? 0;
     if (count >= requestsPerCallerMax) {
       caller.respond(
@@ -47,19 +55,19 @@ export class StatusRequests {
     }
     this.requestCountByCaller.set(caller, count + 1);
     if (this.waitingRequests.length === 0) this.options.scheduleFlush();
-    this.waitingRequests.push({ caller, requestId, wantsPlacement });
+    this.waitingRequests.push({ caller, requestId, wantsPlacement, wantsWarnings });
   }
 
   /** Called at the end of a tick. */
   flush(): void {
     if (this.waitingRequests.length === 0) return;
-    let status: NodeStatus | undefined;
-    let health: NodeHealth | undefined;
+    let status: LocalStatus | undefined;
+    let health: Health | undefined;
     let placement: NodePlacement | undefined;
     let sent = 0;
     let taken = 0;
     while (taken < this.waitingRequests.length && sent < responsesPerTickMax) {
-      const { caller, requestId, wantsPlacement } = this.waitingRequests[taken++] as PendingStatus;
+      const { caller, requestId, wantsPlacement, wantsWarnings } = this.waitingRequests[taken++] as PendingStatus;
       const count = this.requestCountByCaller.get(caller) ?? 0;
       if (count > 1) this.requestCountByCaller.set(caller, count - 1);
       else this.requestCountByCaller.delete(caller);
@@ -68,7 +76,10 @@ export class StatusRequests {
       // Send the health field only to clients that can decode it. An older client would close its connection.
       const later = caller.supportsHealth === true ? { health: (health ??= this.options.health()) } : {};
       const latest = wantsPlacement ? { placement: (placement ??= this.options.placement()) } : {};
-      caller.respond({ kind: 'status', requestId, status, ...later, ...latest });
+      const kinds = wantsWarnings
+        ? { warnings: status.warnings, spaceShortageKind: later.health?.spaceShortageKind }
+        : {};
+      caller.respond({ kind: 'status', requestId, status, ...later, ...latest, ...kinds });
       sent++;
     }
     this.waitingRequests = this.waitingRequests.slice(taken);

@@ -69,5 +69,6 @@ export function buildServerHello(view: ClusterView, running: RunningState): Serv
     relays: true,
     probesVoters: true,
     inspects: true,
+    listsWarnings: true,
   };
 }

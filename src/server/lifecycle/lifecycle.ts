@@ -17,7 +17,7 @@ import {
 } from '../../storage/data-dir/corruption-marker.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
-import type { NodeStatus } from '../../wire/clients/status.js';
+import type { LocalStatus } from '../../wire/clients/status.js';
 import type { PeerBootstrap, PeerHello, PeerRejection } from '../../wire/peers/frames.js';
 import {
   bootstrapOnDisk,
@@ -138,7 +138,7 @@ export class Lifecycle {
   }
 
   /** This node's local status. All callers get it from here. */
-  status(): NodeStatus {
+  status(): LocalStatus {
     return buildStatus(this.options, this.currentState, this.options.env.clock.wallMs());
   }
 

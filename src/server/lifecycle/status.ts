@@ -3,10 +3,12 @@
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import type { FormatSupport } from '../../kv/format-level.js';
-import type { NodeStatus } from '../../wire/clients/status.js';
+import type { LocalStatus, NodeStatus } from '../../wire/clients/status.js';
+import { warningsMax, type NodeWarning } from '../../wire/clients/warnings.js';
 import { fieldLimits } from '../../wire/limits.js';
 import { localVersions } from '../../wire/versions.js';
 import { tableUsageWarnings } from '../resources/table-usage.js';
+import { toWarnings } from '../warnings.js';
 import { findFormatLevel, findBootstrapRecord, findOpenStore, type LifecycleState } from './state.js';
 
 /** The state hash of a node that has no state yet. */
@@ -19,17 +21,22 @@ export interface ProcessInfo {
   readonly formatSupport: FormatSupport;
   readonly version: string;
   readonly pid: number;
-  /** Warnings from outside the node, such as an expiring certificate; empty if there are none. */
-  readonly warnings: () => string;
+  /** Warnings from outside the node, such as an expiring certificate. */
+  readonly warnings: () => readonly NodeWarning[];
   /** Describes another cluster at a member's address, if there is one. */
   readonly otherClusterWarning?: (() => string | undefined) | undefined;
 }
 
-export function buildStatus(info: ProcessInfo, state: LifecycleState, wallMs: number): NodeStatus {
+export function buildStatus(info: ProcessInfo, state: LifecycleState, wallMs: number): LocalStatus {
   const { nodeId, formatSupport, version, pid } = info;
   const opened = findOpenStore(state);
   const stateMachine = opened?.stateMachine;
   const appliedIndex = stateMachine?.appliedIndex ?? 0;
+  const warnings = collectWarnings(
+    info,
+    state,
+    stateMachine === undefined ? [] : tableUsageWarnings(stateMachine, wallMs),
+  );
   return {
     clusterId: findBootstrapRecord(state)?.clusterId ?? '',
     nodeId,
@@ -46,28 +53,33 @@ export function buildStatus(info: ProcessInfo, state: LifecycleState, wallMs: nu
     formatLevelMax: formatSupport.formatLevelMax,
     protocolMax: localVersions.protocolMax,
     difference: describeHashDifference(state) ?? info.otherClusterWarning?.()?.slice(0, fieldLimits.messageLengthMax),
-    trouble: statusWarnings(info, state, stateMachine === undefined ? [] : tableUsageWarnings(stateMachine, wallMs)),
+    trouble: truncate(warnings.map(({ message }) => message).join('; ')),
+    warnings: warnings.slice(0, warningsMax).map(({ kind, message }) => ({ kind, message: truncate(message) })),
     logBytes: state.kind === 'running' ? state.wal.logBytes : 0,
   };
 }
 
-function statusWarnings({ warnings }: ProcessInfo, state: LifecycleState, tableWarnings: readonly string[]): string {
+function collectWarnings(info: ProcessInfo, state: LifecycleState, tableWarnings: readonly string[]): NodeWarning[] {
   const replica = state.kind === 'running' ? state.replica : undefined;
-  const own =
-    replica === undefined
-      ? []
-      : [replica.healthMonitor.warnings, ...replica.availability.warnings, ...replica.pacing.warnings];
-  const all = [...own, warnings(), ...(replica?.historyDropper.warnings ?? []), ...tableWarnings].filter(
-    (warning) => warning !== '',
-  );
-  return all.join('; ').slice(0, fieldLimits.messageLengthMax);
+  return [
+    ...(replica?.healthMonitor.warnings ?? []),
+    ...(replica?.availability.warnings ?? []),
+    ...toWarnings('historyBacklog', ...(replica?.pacing.warnings ?? [])),
+    ...info.warnings(),
+    ...toWarnings('historyOnLowDisk', ...(replica?.historyDropper.warnings ?? [])),
+    ...toWarnings('tableLimit', ...tableWarnings),
+  ];
+}
+
+function truncate(text: string): string {
+  return text.slice(0, fieldLimits.messageLengthMax);
 }
 
 function describeHashDifference(state: LifecycleState): string | undefined {
   const difference = state.kind === 'running' ? state.replica.hashDifference : undefined;
   if (difference === undefined) return undefined;
   const list = difference.hashes.map(([node, hash]) => `${node} ${hash}`).join(', ');
-  return `state hashes differ after entry ${difference.index}: ${list}`.slice(0, fieldLimits.messageLengthMax);
+  return truncate(`state hashes differ after entry ${difference.index}: ${list}`);
 }
 
 function statusFormatLevel(state: LifecycleState): number {

@@ -5,6 +5,7 @@
 import type { NodeId } from '../../base/env.js';
 import { countToleratedFailures, type MissingLink } from '../../base/failure-tolerance.js';
 import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
+import type { SpaceShortageKind } from '../../wire/clients/warnings.js';
 import type { Availability, MemberAvailability } from '../replica/availability/availability.js';
 import type { ReplicaContext } from '../replica/context.js';
 import type { FreeSpaceGuard } from '../resources/free-space.js';
@@ -16,6 +17,7 @@ type HealthContext = Pick<ReplicaContext, 'raft' | 'view'>;
 export interface LocalHealth extends NodeHealth {
   readonly members: readonly (NodeHealth['members'][number] & Pick<MemberAvailability, 'isResponding'>)[];
   readonly missingLinks: readonly MissingLink[];
+  readonly spaceShortageKind: SpaceShortageKind | undefined;
 }
 
 /** Writes that a node has refused for lack of capacity, by error code. */
@@ -54,11 +56,19 @@ export function computeHealth(
     diskFreeBytes: Number.isFinite(space.freeBytes)
       ? Math.max(0, Math.min(Math.floor(space.freeBytes), Number.MAX_SAFE_INTEGER))
       : undefined,
-    spaceShortage: space.shortageMessage ?? quota.shortageMessage,
+    ...describeShortage(space.shortageMessage, quota.shortageMessage),
     refusedNoSpace: refused.NO_SPACE,
     refusedOverloaded: refused.OVERLOADED,
     quota: quota.usage,
   };
+}
+
+function describeShortage(
+  ofDisk: string | undefined,
+  ofQuota: string | undefined,
+): Pick<LocalHealth, 'spaceShortage' | 'spaceShortageKind'> {
+  if (ofDisk !== undefined) return { spaceShortage: ofDisk, spaceShortageKind: 'disk' };
+  return { spaceShortage: ofQuota, spaceShortageKind: ofQuota === undefined ? undefined : 'quota' };
 }
 
 /** This member's priority, and its round trips to the members that it is connected to. */

@@ -57,6 +57,8 @@ export interface RelayLinks {
   relayStateFor(peer: NodeId): RelayLinkState;
   /** Whether the peer's release exchanges conditions and probes voters. False while it is not connected. */
   exchangesConditions(peer: NodeId): boolean;
+  /** Whether the peer's release accepts a `status` request with `wantsWarnings`. False while it is not connected. */
+  listsWarnings(peer: NodeId): boolean;
   /** Whether the peer's release accepts `inspect` requests. False while it is not connected. */
   inspects(peer: NodeId): boolean;
   /** The highest format level that the peer supports; `undefined` while it is not connected. */

@@ -57,6 +57,7 @@ export function buildHello(own: LocalPeerIdentity, to: NodeId, nonce: Uint8Array
     acceptsConditionDetails: true,
     inspects: true,
     acceptsWriteLimits: true,
+    listsWarnings: true,
   };
 }
 

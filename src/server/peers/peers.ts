@@ -254,6 +254,10 @@ export class Peers implements RelayLinks {
     return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.exchangesConditions === true;
   }
 
+  listsWarnings(peer: NodeId): boolean {
+    return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.listsWarnings === true;
+  }
+
   inspects(peer: NodeId): boolean {
     return this.isUp(peer) && this.outboundByPeer.get(peer)?.handshake?.acceptor.inspects === true;
   }

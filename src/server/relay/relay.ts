@@ -5,7 +5,7 @@ import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { findNewestFeature, type FormatSupport } from '../../kv/format-level.js';
 import { tooOldToInspectError } from '../../wire/clients/inspection.js';
-import { forOlderRelease, isForNamedNode } from '../../wire/clients/requests.js';
+import { forOlderRelease, isForNamedNode, withoutWarningsRequest } from '../../wire/clients/requests.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
 import { errorResponse, isJwtNoLongerValid, type Caller } from '../api/caller.js';
@@ -54,8 +54,7 @@ export class Relay {
       caller.respond(errorResponse(frame.requestId, rejection.code, rejection.message));
       return true;
     }
-    const decodable = this.options.links.exchangesConditions(peer) ? frame : forOlderRelease(frame);
-    this.sender.send(peer, caller, decodable, (response) => {
+    this.sender.send(peer, caller, this.toDecodable(peer, frame), (response) => {
       if (response.kind !== 'pong') caller.respond(response);
     });
     return true;
@@ -95,6 +94,13 @@ export class Relay {
   /** Fails the requests that this node has relayed. */
   closeAll(reason: string): void {
     this.sender.closeAll(reason);
+  }
+
+  /** The request without the fields that the peer's release cannot decode. */
+  private toDecodable(peer: NodeId, frame: RequestFrame): RequestFrame {
+    const { links } = this.options;
+    if (links.listsWarnings(peer)) return frame;
+    return links.exchangesConditions(peer) ? withoutWarningsRequest(frame) : forOlderRelease(frame);
   }
 
   /** An older peer would close the link on an `inspect` request. */

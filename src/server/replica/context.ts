@@ -10,7 +10,7 @@ import type { LogIndex } from '../../raft/types.js';
 import type { Wal } from '../../storage/wal/wal.js';
 import type { BootstrapRecord } from '../../wire/commands/entry-codec.js';
 import type { LeaderNotice } from '../../wire/clients/responses.js';
-import type { NodeStatus } from '../../wire/clients/status.js';
+import type { LocalStatus } from '../../wire/clients/status.js';
 import type { ServerEnv } from '../events.js';
 import type { NodeConfig } from '../config/node-config.js';
 import type { Peers } from '../peers/peers.js';
@@ -56,7 +56,7 @@ export interface ReplicaDependencies {
   /** Records an applied membership entry, so that it survives the loss of the log and store. */
   persistMembers(members: { readonly index: LogIndex; readonly payload: Uint8Array }): void;
   /** The node's current status. */
-  status(): NodeStatus;
+  status(): LocalStatus;
   /** Stops the node. */
   fail(error: Error): void;
   /** Requests a call to `flush` at the end of this tick. */

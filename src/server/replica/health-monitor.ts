@@ -6,6 +6,7 @@ import { assertNever } from '../../base/assert.js';
 import type { Millis, NodeId } from '../../base/env.js';
 import type { PeerProgress, Raft } from '../../raft/raft.js';
 import type { VoterResponse } from '../../raft/vote-rejections.js';
+import type { NodeWarning } from '../../wire/clients/warnings.js';
 import { longestFittingRoundTripMs } from '../config/round-trips.js';
 import { handshakeTimeoutMs } from '../peers/peers.js';
 import type { ReplicaContext } from './context.js';
@@ -70,18 +71,23 @@ export class HealthMonitor {
   }
 
   /** The current warnings. Empty if the member is healthy. */
-  get warnings(): string {
+  get warnings(): NodeWarning[] {
     const { raft } = this.context;
-    const warnings: string[] = [];
-    if (raft.leaderId === undefined) warnings.push(`no leader: ${this.noLeaderReason()}`);
-    if (this.diskState !== 'normal') warnings.push(this.diskWarning());
+    const warnings: NodeWarning[] = [];
+    if (raft.leaderId === undefined)
+      warnings.push({ kind: 'noLeader', message: `no leader: ${this.noLeaderReason()}` });
+    if (this.diskState !== 'normal')
+      warnings.push({ kind: this.diskState === 'hung' ? 'hungDisk' : 'slowDisk', message: this.diskWarning() });
     for (const { peer, roundTripMs } of this.highLatencyPeers()) {
-      warnings.push(`high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`);
+      const message = `high latency to node ${peer}: a round trip takes ${Math.round(roundTripMs)} ms`;
+      warnings.push({ kind: 'highLatency', message });
     }
     for (const [peer, { dialedAddress, remoteHost, isReported }] of this.unreachablePeers) {
-      if (isReported) warnings.push(`node ${peer} is unreachable at ${dialedAddress}, but connects from ${remoteHost}`);
+      if (!isReported) continue;
+      const message = `node ${peer} is unreachable at ${dialedAddress}, but connects from ${remoteHost}`;
+      warnings.push({ kind: 'unreachableAddress', message });
     }
-    return warnings.join('; ');
+    return warnings;
   }
 
   /** Explains why there is no leader, as far as this node knows. */
@@ -143,6 +149,7 @@ export class HealthMonitor {
   }
 
   private diskWarning(): string {
+    // Clients up to 0.8.0 search for the first four words.
     if (this.diskState === 'hung') return `the disk is hung: a sync has taken ${Math.round(this.diskBusyMs)} ms so far`;
     const longestMs = Math.max(this.diskBusyMs, this.context.raft.slowestSyncMs);
     return `a sync took ${Math.round(longestMs)} ms: the disk is slow, or the CPU is busy`;

@@ -1,13 +1,18 @@
 // Warns in the status, the log and the metrics before watches or connections reach one of a node's limits.
 
 import type { Clock, EventReporter, TimerHandle, Timers } from '../../base/env.js';
-import { formatLimitWarning, type LimitFigures } from '../../base/limit-warning.js';
+import type { NodeWarning } from '../../wire/clients/warnings.js';
 import type { NodeEvent } from '../events.js';
 import { warningRatio } from '../resources/table-usage.js';
 import type { Holding, HoldingKind } from './inspector.js';
 import { usageName } from './meter.js';
 
-export interface LimitUsage extends LimitFigures {
+export interface LimitUsage {
+  readonly used: number;
+  readonly limit: number;
+  /** What the limit applies to, such as `this node`. It names no user, because any user may read the status. */
+  readonly scope: string;
+  readonly setting: string;
   /** The user or address that the limit applies to, unless it is the node's. */
   readonly holder?: { readonly user?: string; readonly address?: string };
 }
@@ -37,14 +42,13 @@ export class LimitMonitor {
     this.options = options;
   }
 
-  /** Warnings for the status; empty if there are none. */
-  get warnings(): string {
-    const near = kinds.flatMap((kind) => {
+  /** Warnings for the status. */
+  get warnings(): NodeWarning[] {
+    return kinds.flatMap((kind) => {
       const usage = this.highestUsage(kind);
       if (usage === undefined || ratioOf(usage) < warningRatio) return [];
-      return formatLimitWarning(kind, usage);
+      return { kind: 'clientLimit', message: formatLimitWarning(kind, usage) };
     });
-    return near.join('; ');
   }
 
   /** The largest share in use of any limit of this kind. */
@@ -118,4 +122,9 @@ function findLargestGroup(
   const counts = new Map<string, number>();
   for (const holding of holdings) counts.set(holding[by], (counts.get(holding[by]) ?? 0) + holding.count);
   return [...counts].reduce((most, one) => (one[1] > most[1] ? one : most), ['', 0]);
+}
+
+/** `kvorum doctor` of 0.8.0 recognizes this warning by its wording, as `client/older-warnings.ts` does. */
+export function formatLimitWarning(kind: HoldingKind, { used, limit, scope, setting }: LimitUsage): string {
+  return `${kind} use ${used} of the ${limit} that ${scope} may have (${setting}); at the limit, new ones are refused; kvorum top --sort ${kind} shows who has them`;
 }

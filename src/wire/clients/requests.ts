@@ -21,14 +21,7 @@ import {
   rowListField,
   type FieldValues,
 } from '../fields.js';
-import {
-  withFastPath,
-  extendFrame,
-  extendFrameTwice,
-  defineFrame,
-  defineHelloFrame,
-  type FrameValue,
-} from '../frame.js';
+import { withFastPath, extendFrame, defineFrame, defineHelloFrame, type FrameValue } from '../frame.js';
 import { commandBytesMax, fieldLimits, subRevisionMax, timeoutMsMax, wireLimits } from '../limits.js';
 import { accessNameField } from './access.js';
 import { consistencyField, readConsistency, writeConsistency } from './consistency.js';
@@ -120,18 +113,21 @@ export type RangeRequest = FrameValue<typeof rangeFrame>;
 const countFrame = defineFrame(5, 'count', { ...readRequestFields, ...rangeBoundFields });
 export type CountRequest = FrameValue<typeof countFrame>;
 
+const statusWithNode = extendFrame(defineFrame(6, 'status', timedRequestFields), {
+  /** Requests this member's status instead. Only for a node whose hello has `relays`. */
+  nodeId,
+});
+
+const statusWithPlacement = extendFrame(statusWithNode, {
+  /** Also requests the `placement`. Only for a node whose hello has `probesVoters`. */
+  wantsPlacement: boolean,
+});
+
 /** Requests the node's local status, which needs no quorum. */
-const statusFrame = extendFrameTwice(
-  defineFrame(6, 'status', timedRequestFields),
-  {
-    /** Requests this member's status instead. Only for a node whose hello has `relays`. */
-    nodeId,
-  },
-  {
-    /** Also requests the `placement`. Only for a node whose hello has `probesVoters`. */
-    wantsPlacement: boolean,
-  },
-);
+const statusFrame = extendFrame(statusWithPlacement, {
+  /** Also requests `warnings` and `spaceShortageKind`. Only for a node whose hello has `listsWarnings`. */
+  wantsWarnings: boolean,
+});
 
 /**
  * The client has stopped waiting, so the node may drop the request if it has not started. There is no
@@ -359,5 +355,10 @@ export function isForNamedNode<T extends { readonly kind: string }>(
 /** The request without the fields that a node of release 0.3.0 or older cannot decode. It serves the rest of it. */
 export function forOlderRelease<T extends { readonly kind: string }>(frame: T): T {
   if (frame.kind === 'members') return { ...frame, probes: undefined };
-  return frame.kind === 'status' ? { ...frame, wantsPlacement: undefined } : frame;
+  return frame.kind === 'status' ? { ...withoutWarningsRequest(frame), wantsPlacement: undefined } : frame;
+}
+
+/** The request without the field that a node of release 0.8.0 or older cannot decode. */
+export function withoutWarningsRequest<T extends { readonly kind: string }>(frame: T): T {
+  return frame.kind === 'status' ? { ...frame, wantsWarnings: undefined } : frame;
 }

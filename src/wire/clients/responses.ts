@@ -24,14 +24,7 @@ import {
   type FieldValues,
 } from '../fields.js';
 import { kvLimits } from '../../kv/commands.js';
-import {
-  withFastPath,
-  defineFrame,
-  extendFrame,
-  extendFrameTwice,
-  defineHelloFrame,
-  type FrameValue,
-} from '../frame.js';
+import { withFastPath, defineFrame, extendFrame, defineHelloFrame, type FrameValue } from '../frame.js';
 import { memberRoleField } from '../commands/members.js';
 import { entryLimits, fieldLimits, wireLimits } from '../limits.js';
 import {
@@ -49,6 +42,7 @@ import {
 import { inspectionFrame } from './inspection.js';
 import { changeRecordRow, fastKeyRecordRow, readRecord, writeRecord } from './key-record.js';
 import { nodeHealthRow, nodePlacementRow, nodeStatusRow } from './status.js';
+import { spaceShortageKindField, warningsField } from './warnings.js';
 
 const requestId = count;
 
@@ -93,6 +87,8 @@ const serverHelloFrame = defineHelloFrame(
     probesVoters: optional(boolean),
     /** The node accepts `inspect` requests. */
     inspects: optional(boolean),
+    /** The node accepts a `status` request with `wantsWarnings`. */
+    listsWarnings: optional(boolean),
   },
 );
 export type ServerHello = FrameValue<typeof serverHelloFrame>;
@@ -150,17 +146,19 @@ export type Renewal = FieldValues<typeof renewalFields>;
 
 /** The response to a write with the code OK or CONFLICT. Other codes are sent in an `error` frame. */
 const writeResponse = withFastPath(
-  extendFrameTwice(
-    defineFrame(4, 'written', {
-      requestId,
-      code: writeCodeField,
-      revision: count,
-      /** Keys deleted. */
-      count,
-      /** For a CONFLICT: the key's record when the condition was evaluated. */
-      current: optionalRecordField,
-    }),
-    sessionSlotFields,
+  extendFrame(
+    extendFrame(
+      defineFrame(4, 'written', {
+        requestId,
+        code: writeCodeField,
+        revision: count,
+        /** Keys deleted. */
+        count,
+        /** For a CONFLICT: the key's record when the condition was evaluated. */
+        current: optionalRecordField,
+      }),
+      sessionSlotFields,
+    ),
     {
       /** For `keepLeases`, from `largeValuesProtocol` on: the state of each lease, in the order of the request. */
       leases: rowListField(defineRow('lease', renewalFields), kvLimits.keptLeasesMax),
@@ -218,17 +216,22 @@ export type RangeResponse = FrameValue<typeof rangeResponse>;
 const countResponse = defineFrame(7, 'counted', { requestId, revision: count, count });
 export type CountResponse = FrameValue<typeof countResponse>;
 
-const statusFrame = extendFrameTwice(
-  defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }),
-  {
-    /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
-    health: nestedRowField(nodeHealthRow),
-  },
-  {
-    /** Sent only if the request has `wantsPlacement`. */
-    placement: nestedRowField(nodePlacementRow),
-  },
-);
+const statusWithHealth = extendFrame(defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }), {
+  /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
+  health: nestedRowField(nodeHealthRow),
+});
+
+const statusWithPlacement = extendFrame(statusWithHealth, {
+  /** Sent only if the request has `wantsPlacement`. */
+  placement: nestedRowField(nodePlacementRow),
+});
+
+const statusFrame = extendFrame(statusWithPlacement, {
+  /** The parts of `status.trouble` with their kinds. Like the next field, sent only if the request has `wantsWarnings`. */
+  warnings: warningsField,
+  /** The kind of `health.spaceShortage`, if there is one. */
+  spaceShortageKind: spaceShortageKindField,
+});
 export type StatusResponse = FrameValue<typeof statusFrame>;
 
 const pongFrame = extendFrame(defineFrame(9, 'pong', { requestId }), {

@@ -6,6 +6,7 @@ import { arrayField, ascii, boolean, clusterIdOrEmpty, count, hex, rowListField,
 import { nestedRowField, nodeId, optional, defineRow, enumField } from '../fields.js';
 import type { FieldCodec, FieldValues } from '../fields.js';
 import { fieldLimits } from '../limits.js';
+import type { NodeWarning } from './warnings.js';
 
 const { hashDigits, stateHashesMax } = fieldLimits;
 
@@ -68,11 +69,17 @@ const statusFields = {
    * `undefined` if no divergence is known.
    */
   difference: optional(message),
-  /** Warnings about the node; empty if it is healthy. */
+  /** The messages of the node's warnings in one text, for display; empty if it is healthy. */
   trouble: message,
 };
 
 export type NodeStatus = FieldValues<typeof statusFields>;
+
+/** A node's status as the node itself has it. The response carries the list of warnings in a field of its own. */
+export interface LocalStatus extends NodeStatus {
+  /** The warnings that `trouble` joins, each with its kind. */
+  readonly warnings: readonly NodeWarning[];
+}
 
 export const nodeStatusRow = defineRow('', statusFields);
 

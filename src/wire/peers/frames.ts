@@ -64,6 +64,8 @@ const peerHelloFrame = defineHelloFrame(
     inspects: optional(boolean),
     /** The sender accepts `writeLimit` frames. */
     acceptsWriteLimits: optional(boolean),
+    /** The sender accepts relayed `status` requests with `wantsWarnings`. */
+    listsWarnings: optional(boolean),
   },
 );
 export type PeerHello = FrameValue<typeof peerHelloFrame>;

@@ -14,7 +14,7 @@ import {
   enumField,
 } from '../fields.js';
 import type { RowCodec } from '../fields.js';
-import { defineFrame, extendFrame, extendFrameTwice, type FrameValue, type FrameTable } from '../frame.js';
+import { defineFrame, extendFrame, type FrameValue, type FrameTable } from '../frame.js';
 import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 
 /**
@@ -24,26 +24,28 @@ import { fieldLimits, subRevisionMax, wireLimits } from '../limits.js';
 const transferIdField = count;
 
 /** Offers the state in the sender's store. The response is `snapshotCursor` or a rejection. */
-const snapshotOffer = extendFrameTwice(
-  defineFrame(30, 'snapshotOffer', {
-    sendingId: transferIdField,
-    /**
-     * The applied index of the sender's store when the transfer starts. The sender may switch to a later
-     * state of its store, which the `end` chunk identifies.
-     */
-    appliedIndex: count,
-    appliedTerm: count,
-    revision: count,
-    /**
-     * The format level of the offered state. A receiver that does not support that level rejects the offer.
-     */
-    formatLevel: uint(fieldLimits.formatLevelMax, 1),
-  }),
-  {
-    /** The progress of history garbage collection in the offered state; absent if nothing was removed. */
-    removalBegun: count,
-    removalDone: count,
-  },
+const snapshotOffer = extendFrame(
+  extendFrame(
+    defineFrame(30, 'snapshotOffer', {
+      sendingId: transferIdField,
+      /**
+       * The applied index of the sender's store when the transfer starts. The sender may switch to a later
+       * state of its store, which the `end` chunk identifies.
+       */
+      appliedIndex: count,
+      appliedTerm: count,
+      revision: count,
+      /**
+       * The format level of the offered state. A receiver that does not support that level rejects the offer.
+       */
+      formatLevel: uint(fieldLimits.formatLevelMax, 1),
+    }),
+    {
+      /** The progress of history garbage collection in the offered state; absent if nothing was removed. */
+      removalBegun: count,
+      removalDone: count,
+    },
+  ),
   {
     /**
      * Two offers of one sender have the same id if it has removed no history between them. Sent only to a member whose

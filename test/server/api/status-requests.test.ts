@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { StatusRequests } from '../../../src/server/api/status-requests.js';
 import { encodeClientMessages } from '../../../src/wire/clients/request-codec.js';
-import { forOlderRelease } from '../../../src/wire/clients/requests.js';
+import { forOlderRelease, withoutWarningsRequest } from '../../../src/wire/clients/requests.js';
 import type { NodeHealth, NodeStatus } from '../../../src/wire/clients/status.js';
 import { FakeCaller } from './websocket-world.js';
 
@@ -34,17 +34,28 @@ describe('the status', () => {
   test('carries the placement only if the request asks for it', () => {
     const { statuses } = world();
     const caller = new FakeCaller();
-    statuses.submit(caller, 1, true);
+    statuses.submit(caller, 1, { wantsPlacement: true });
     statuses.submit(caller, 2);
     statuses.flush();
     expect(caller.responses.map((response) => 'placement' in response)).toEqual([true, false]);
+  });
+
+  test('carries the list of warnings only if the request asks for it', () => {
+    const { statuses } = world();
+    const caller = new FakeCaller();
+    statuses.submit(caller, 1, { wantsPlacement: true, wantsWarnings: true });
+    statuses.submit(caller, 2, { wantsPlacement: true });
+    statuses.flush();
+    expect(caller.responses.map((response) => 'warnings' in response)).toEqual([true, false]);
   });
 
   test('is requested from an older release in the encoding that it knows', () => {
     for (const target of [{}, { nodeId: 'n2' }]) {
       const old = { kind: 'status', requestId: 1, timeoutMs: 1_000, ...target } as const;
       const current = { ...old, wantsPlacement: true };
-      expect(encodeClientMessages([forOlderRelease(current)])).toEqual(encodeClientMessages([old]));
+      const latest = { ...current, wantsWarnings: true };
+      expect(encodeClientMessages([forOlderRelease(latest)])).toEqual(encodeClientMessages([old]));
+      expect(encodeClientMessages([withoutWarningsRequest(latest)])).toEqual(encodeClientMessages([current]));
       expect(encodeClientMessages([current])).not.toEqual(encodeClientMessages([old]));
     }
   });

@@ -97,6 +97,7 @@ test('scheduled backups survive an unusable or full directory and a restart, and
   const names = (): string[] => readdirSync(directory).filter((name) => name.endsWith('.backup'));
   await untilFailing(1);
   expect(first.server.status().trouble).toContain(`the scheduled backup to ${directory} failed`);
+  expect(first.server.status().warnings.map(({ kind }) => kind)).toContain('backupFailed');
   rmSync(directory);
   await until(async () => (await lastMs()) > 0, 'the first backup');
   await untilFailing(0);

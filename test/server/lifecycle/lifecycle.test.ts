@@ -98,7 +98,7 @@ class Bench {
       formatSupport: this.pair.options.formatSupport,
       version: '0.0.0',
       pid: 1,
-      warnings: () => '',
+      warnings: () => [],
       clients,
       peers: peers as unknown as Peers,
       createServices: (replica) =>

@@ -342,7 +342,8 @@ describe('the authentication metrics', () => {
     async (at, clients, open) => {
       const listeners = listenersAt(at, clients);
       expect(await textOf(listeners)).toContain(`\nkvorum_open_to_anyone ${open}\n`);
-      expect(listeners.warnings).toMatch(open === 1 ? `anyone who can reach ${at} has full access` : /^$/);
+      const message: unknown = expect.stringContaining(`anyone who can reach ${at} has full access`);
+      expect(listeners.warnings).toEqual(open === 1 ? [{ kind: 'noAuthentication', message }] : []);
     },
   );
 

@@ -61,6 +61,7 @@ class Pair {
         relayStateFor: () => this.state,
         sendRelay,
         exchangesConditions: () => true,
+        listsWarnings: () => true,
         inspects: () => true,
         peerFormatLevelMax: () => this.peerFormatLevelMax,
       },

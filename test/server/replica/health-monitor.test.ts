@@ -48,21 +48,25 @@ describe('the health monitor', () => {
   test('reports once each that a disk is slow, hung and fast again', () => {
     const { state, monitor, kinds } = world();
     monitor.check();
-    expect([kinds(), monitor.warnings]).toEqual([[], '']);
+    expect([kinds(), monitor.warnings]).toEqual([[], []]);
     state.slowestSyncMs = 201;
     monitor.check();
     monitor.check();
     expect(kinds()).toEqual(['diskSlow']);
-    expect(monitor.warnings).toBe('a sync took 201 ms: the disk is slow, or the CPU is busy');
+    expect(monitor.warnings).toEqual([
+      { kind: 'slowDisk', message: 'a sync took 201 ms: the disk is slow, or the CPU is busy' },
+    ]);
     state.diskBusySinceMs = state.now - 5_001;
     monitor.check();
     monitor.check();
     expect(kinds()).toEqual(['diskHung']);
-    expect(monitor.warnings).toMatch(/the disk is hung: a sync has taken 5001 ms/);
+    expect(monitor.warnings).toEqual([
+      { kind: 'hungDisk', message: 'the disk is hung: a sync has taken 5001 ms so far' },
+    ]);
     state.diskBusySinceMs = undefined;
     state.slowestSyncMs = 5;
     monitor.check();
-    expect([kinds(), monitor.warnings]).toEqual([['diskQuick'], '']);
+    expect([kinds(), monitor.warnings]).toEqual([['diskQuick'], []]);
   });
 
   test('reports high latency to a follower, with the timeout setting', () => {
@@ -71,7 +75,9 @@ describe('the health monitor', () => {
     monitor.check();
     monitor.check();
     expect(events).toEqual([{ kind: 'roundTripLong', peer: 'n2', roundTripMs: 334, electionTimeoutMsMin: 1_000 }]);
-    expect(monitor.warnings).toMatch(/high latency to node n2/);
+    expect(monitor.warnings).toEqual([
+      { kind: 'highLatency', message: expect.stringContaining('high latency to node n2') },
+    ]);
   });
 
   test('does not advise longer timeouts after one pause of a follower', () => {
@@ -91,16 +97,16 @@ describe('the health monitor', () => {
     state.down.add('n2');
     monitor.check();
     pass(9_999);
-    expect([events, monitor.warnings]).toEqual([[], '']);
+    expect([events, monitor.warnings]).toEqual([[], []]);
     pass(1);
     pass(60_000);
     const message = 'node n2 is unreachable at n2:1, but connects from 10.0.0.7';
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
-    expect(monitor.warnings).toBe(message);
+    expect(monitor.warnings).toEqual([{ kind: 'unreachableAddress', message }]);
     // The cluster file was reloaded, so the member is dialed at a new address and soon reached.
     state.addresses.set('n2', 'n2:2');
     pass(1);
-    expect(monitor.warnings).toBe('');
+    expect(monitor.warnings).toEqual([]);
     state.down.clear();
     pass(60_000);
     expect(events).toHaveLength(1);
@@ -121,9 +127,11 @@ describe('the health monitor', () => {
       pass(100);
     }
     expect(events).toEqual([{ kind: 'memberElsewhere', peer: 'n2', dialed: 'n2:1', from: '10.0.0.7' }]);
-    expect(monitor.warnings).toContain('n2 is unreachable');
+    expect(monitor.warnings).toEqual([
+      { kind: 'unreachableAddress', message: expect.stringContaining('n2 is unreachable') },
+    ]);
     pass(6_000);
-    expect(monitor.warnings).toBe('');
+    expect(monitor.warnings).toEqual([]);
   });
 
   test('does not report a wrong address for a member that is simply down', () => {
@@ -132,7 +140,7 @@ describe('the health monitor', () => {
     monitor.check();
     state.now += 60_000;
     monitor.check();
-    expect([events, monitor.warnings]).toEqual([[], '']);
+    expect([events, monitor.warnings]).toEqual([[], []]);
   });
 
   test('explains a missing leader after an election timeout, and again when the reasons change', () => {
@@ -149,7 +157,7 @@ describe('the health monitor', () => {
     const reasons = 'n2 rejects the vote (its log is more up to date), n3 is not connected';
     expect(events).toEqual([{ kind: 'noLeader', forMs: 2_000, reasons }]);
     expect(reported).toEqual([reasons]);
-    expect(monitor.warnings).toBe(`no leader: ${reasons}`);
+    expect(monitor.warnings).toEqual([{ kind: 'noLeader', message: `no leader: ${reasons}` }]);
     state.now += 60_000;
     monitor.check();
     expect(reported).toHaveLength(1);

@@ -110,7 +110,9 @@ test('a limit warns from 80%, and only the log names the largest user', () => {
         { principalName: user('leaky').name, address: 'c', count: 29 },
       ],
     }).warnings;
-  expect(warningsAt(79)).toBe('');
-  expect(warningsAt(80)).toMatch(/^connections use 80 of the 100 (?!.*leaky).*kvorum top/);
+  expect(warningsAt(79)).toEqual([]);
+  expect(warningsAt(80)).toEqual([
+    { kind: 'clientLimit', message: expect.stringMatching(/^connections use 80 of the 100 (?!.*leaky).*kvorum top/) },
+  ]);
   expect(events).toMatchObject([{ kind: 'clientLimitNear', user: 'leaky', userCount: 50, address: 'c' }]);
 });

@@ -21,6 +21,12 @@ const nodeReportSchema = openApiComponent(
     term: countSchema.optional(),
     revision: countSchema.optional(),
     version: z.string().optional(),
+    warnings: z
+      .array(z.object({ kind: z.string(), message: z.string() }))
+      .optional()
+      .describe(
+        'Decide by the kind, because the wording of a message may change. Absent for a node of 0.8.0 or older.',
+      ),
   }),
 );
 

@@ -5,7 +5,9 @@ import type { Millis, NodeId } from '../../../base/env.js';
 import { describeLink, type MissingLink } from '../../../base/failure-tolerance.js';
 import type { PeerProgress } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
+import type { NodeWarning } from '../../../wire/clients/warnings.js';
 import type { MemberCondition, StoreProbeFrame } from '../../../wire/peers/frames.js';
+import { toWarnings } from '../../warnings.js';
 import { ConditionReports } from './condition-reports.js';
 import type { AvailabilityContext } from './context.js';
 import { FollowerChecks } from './follower-checks.js';
@@ -112,7 +114,7 @@ export class Availability {
   }
 
   /** For the status: this member's fault and, on the leader, those of its followers and their missing links. */
-  get warnings(): string[] {
+  get warnings(): NodeWarning[] {
     const { nodeId, raft } = this.context;
     const availabilityOf = this.assess();
     const faults = [nodeId, ...raft.progress().map(({ peer }) => peer)].flatMap((member) => {
@@ -120,7 +122,10 @@ export class Availability {
       return fault === undefined ? [] : [`node ${member} is unavailable: ${fault}`];
     });
     const links = raft.role === 'leader' ? this.missingLinks : [];
-    return [...faults, ...links.map((link) => `${describeLink(link)} is down`)];
+    return [
+      ...toWarnings('unavailableMember', ...faults),
+      ...toWarnings('linkDown', ...links.map((link) => `${describeLink(link)} is down`)),
+    ];
   }
 
   /**
