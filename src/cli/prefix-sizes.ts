@@ -2,7 +2,7 @@
 // arrives, and only the largest complete ones are kept. The memory therefore does not depend on the number of keys.
 
 import type { ByteString } from '../base/bytes.js';
-import { entryDataBytes } from '../kv/data-size.js';
+import { entryDataBytes } from '../kv/quota-rules.js';
 
 export interface PrefixSize {
   readonly prefix: ByteString;

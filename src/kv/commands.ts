@@ -162,12 +162,6 @@ export interface CompareUnchanged {
 
 export type Compare = CompareNumber | CompareValue | CompareUnchanged;
 
-/**
- * With this compare on any key, a transaction tells the leader that it deletes only index entries, so that the store quota
- * does not take it for a write that frees space. It always holds, so nodes that do not know it are not affected.
- */
-export const indexMarker = { kind: 'version', relation: '!=', number: Number.MAX_SAFE_INTEGER } as const;
-
 /** Reads a key in a transaction. It sees the writes of earlier steps. */
 export interface GetStep {
   readonly kind: 'get';

@@ -4,19 +4,14 @@
 
 import type { ByteString } from '../base/bytes.js';
 import type { DoneCallback } from '../base/env.js';
+import { entryDataBytes } from './quota-rules.js';
 import { sliceKeysMax } from './reading/pages.js';
 import type { LatestKeyMeta } from './records/schema.js';
 import { putSizeOperation, readSavedSize, sizeKey, type ContentHashFields } from './records/size-record.js';
 import type { OrderedStore, StoreOperation } from './store.js';
 import { scan, type Throttle, type ScanSource, type RecordVisitor } from './reading/scan.js';
 
-/** Bytes charged for a key's metadata, so that many small keys count too. */
-const keyOverheadBytes = 64;
 const scanBatchBytes = 1_048_576;
-
-export function entryDataBytes(key: ByteString, valueBytes: number): number {
-  return keyOverheadBytes + key.length + valueBytes;
-}
 
 /** How much the data grows when `head` replaces `replaced` as the latest state of the key. */
 export function dataGrowthBytes(key: ByteString, replaced: LatestKeyMeta | undefined, head: LatestKeyMeta): number {

@@ -4,7 +4,6 @@
 import { assertNever } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import {
-  indexMarker,
   kvLimits,
   type ClientOperation,
   type Compare,
@@ -15,11 +14,11 @@ import {
   type TransactionOperation,
   type TransactionStep,
 } from './commands.js';
-import { entryDataBytes } from './data-size.js';
 import { conditionHolds } from './operations/keys/condition.js';
 import { numberCompareHolds } from './operations/transactions/compare.js';
 import { integerBytesMax, applyMutation, mutationType } from './operations/transactions/mutations.js';
 import { isSpan, type LeafStep } from './operations/transactions/walk.js';
+import { entryDataBytes, isFence, isIndexEntry, isIndexMarker } from './quota-rules.js';
 import type { LatestKeyMeta } from './records/schema.js';
 
 /** The current state. The methods for keys return `undefined` for a missing key. */
@@ -65,11 +64,6 @@ export function estimateGrowth(
     areAllWritesLeased,
     hasGuardCompare: guardKeys.some((key) => !writtenKeys.has(key)),
   };
-}
-
-function isIndexMarker(compare: Compare): boolean {
-  const { kind, relation, number } = indexMarker;
-  return compare.kind === kind && compare.relation === relation && compare.number === number;
 }
 
 function stepGrowthBytesMax(step: TransactionStep): number {
@@ -135,9 +129,9 @@ class GrowthEstimator {
   /** Returns `undefined` for a compare that needs more than one head. */
   private evaluate(compare: Compare): boolean | undefined {
     if (compare.kind === 'unchanged' || compare.kind === 'value' || isSpan(compare.of)) return undefined;
-    const isTrue = numberCompareHolds(compare, this.source.latestMetaIfLive(compare.of));
-    const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
-    if (isTrue && isFence) this.guardKeys.push(compare.of);
+    const key = compare.of;
+    const isTrue = numberCompareHolds(compare, this.source.latestMetaIfLive(key));
+    if (isTrue && isFence(compare)) this.guardKeys.push(key);
     return isTrue;
   }
 
@@ -172,9 +166,9 @@ class GrowthEstimator {
   private estimatePut(step: PutOperation): number {
     const head = this.source.latestMetaIfLive(step.key);
     this.writtenKeys.add(step.key);
-    const isIndexEntry = this.hasIndexMarker && step.value.length === 0 && step.key.includes('!!');
     this.areAllWritesLeased &&=
-      isIndexEntry || this.isOrdinaryLease(step.keepLease === true ? head?.leaseId : step.leaseId);
+      (this.hasIndexMarker && isIndexEntry(step)) ||
+      this.isOrdinaryLease(step.keepLease === true ? head?.leaseId : step.leaseId);
     if (step.keepValue === true || (this.branchesToEstimate === 'selected' && !conditionHolds(step.condition, head)))
       return 0;
     return head === undefined ? stepGrowthBytesMax(step) : step.value.length - head.valueBytes;

@@ -2,7 +2,7 @@
 
 import { isSameBytes, type ByteString } from '../base/bytes.js';
 import type { ChangeRecord, LeaseId, Revision } from '../kv/commands.js';
-import { entryDataBytes } from '../kv/data-size.js';
+import { entryDataBytes } from '../kv/quota-rules.js';
 
 /** The changes after the revision `from`, up to and including `to`. */
 export interface Period {

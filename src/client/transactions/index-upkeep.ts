@@ -1,16 +1,16 @@
 // Knows which keys of an attempt only maintain indexes, so that they change neither how the transaction is retried nor
-// how much of the quota's reserve it may use. The leader infers that share from the shape of a commit
-// (`server/resources/quota-reserve.ts`): it would take a compare of an index key for a fence, and the deletion of an
-// entry for a write that frees space.
+// how much of the quota's reserve it may use. `kv/quota-rules.ts` states how the shape of a commit achieves the latter.
 
 import type { ByteString } from '../../base/bytes.js';
-import { indexMarker, type Compare, type Revision, type TransactionStep } from '../../kv/commands.js';
+import type { Compare, Revision, TransactionStep } from '../../kv/commands.js';
+import {
+  entryDataBytes,
+  indexMarker,
+  isFence,
+  smallLeasedWriteBytesMax,
+  toUnfencedCompares,
+} from '../../kv/quota-rules.js';
 import type { WriteBuffer } from './write-buffer.js';
-
-/** Up to this size, the leader admits writes with a lease to the reserve. */
-const smallLeasedWriteBytesMax = 1_024;
-/** What the quota counts for a key in addition to its name and value. */
-const keyOverheadBytes = 64;
 
 export interface CommitDescription {
   readonly compare: readonly Compare[];
@@ -64,24 +64,20 @@ export class IndexUpkeep {
     if (extraSteps.some(mayDelete)) return true;
     let growthBytes = 0;
     let areAllLeased = buffer.stampedPuts.length === 0;
-    for (const { prefix, value } of buffer.stampedPuts) growthBytes += prefix.length + value.length + keyOverheadBytes;
+    for (const { prefix, value } of buffer.stampedPuts) growthBytes += entryDataBytes(prefix, value.length);
     for (const [key, write] of buffer.writes) {
       if (this.#isIndexKey(key) || write.kind === 'delete') continue;
       const valueBytes = write.kind === 'put' ? write.value.length : 0;
       const storedBytes = valueBytesByKey.get(key);
-      growthBytes += storedBytes === undefined ? key.length + valueBytes + keyOverheadBytes : valueBytes - storedBytes;
+      growthBytes += storedBytes === undefined ? entryDataBytes(key, valueBytes) : valueBytes - storedBytes;
       areAllLeased &&= write.expiry !== undefined && 'leaseId' in write.expiry;
     }
     return growthBytes <= 0 || (areAllLeased && growthBytes <= smallLeasedWriteBytesMax);
   }
 
   #withoutFence(compare: Compare): Compare[] {
-    const isFence = compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
-    if (!isFence || typeof compare.of !== 'string' || !this.#isIndexKey(compare.of)) return [compare];
-    return [
-      { ...compare, relation: '>', number: compare.number - 1 },
-      { ...compare, relation: '<', number: compare.number + 1 },
-    ];
+    const isOnIndex = isFence(compare) && typeof compare.of === 'string' && this.#isIndexKey(compare.of);
+    return isOnIndex ? toUnfencedCompares(compare) : [compare];
   }
 
   #isIndexKey(key: ByteString): boolean {

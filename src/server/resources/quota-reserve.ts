@@ -1,14 +1,13 @@
 // Decides how far a write may take the data beyond the store quota. Draining a queue needs writes that add a
 // little before they free more, so a reserve above the quota is set aside for writes of that shape. The rule
-// looks only at the shape, so it holds for every protocol and client version. Indexed writes shape their commits so
-// that their entries do not count (client/transactions/index-upkeep.ts).
+// looks only at the shape, so it holds for every protocol and client version. `kv/quota-rules.ts` defines the
+// shapes that clients rely on.
 
 import type { DataGrowthEstimate } from '../../kv/growth.js';
+import { smallLeasedWriteBytesMax } from '../../kv/quota-rules.js';
 
 const reserveFraction = 0.1;
 const reserveBytesMin = 524_288;
-/** Enough for the key of a lock or of a worker's registration. */
-const smallLeasedWriteBytesMax = 1_024;
 
 /**
  * The part of the reserve that each kind of write may fill. A kind cannot use up the space of those below it,

@@ -1,6 +1,7 @@
 // The keys of an index: one entry for each record, and a state key that shows whether the index has been built.
 
 import { KvorumError } from '../../../base/errors.js';
+import { indexPartsEnd } from '../../../kv/quota-rules.js';
 import * as check from '../../arguments.js';
 import { storeLimits } from '../../engine/limits.js';
 import type { Entry } from '../../entry.js';
@@ -52,7 +53,7 @@ export class IndexLayout {
 
   /** Returns `undefined` for a key that is not an entry. */
   idOf({ keyText }: Entry): string | undefined {
-    const at = keyText.indexOf(partEnd + partEnd, this.entryPrefix.length);
+    const at = keyText.indexOf(indexPartsEnd, this.entryPrefix.length);
     return at < 0 ? undefined : keyText.slice(at + 2);
   }
 
