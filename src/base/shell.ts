@@ -1,6 +1,10 @@
-// Quotes the words of a command that a message suggests.
+// Quotes words for a POSIX shell, in suggested commands and in completion scripts.
 
-/** For a POSIX shell. */
+/** Quotes the word only if it needs that. */
 export function quoteForShell(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return /^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word) ? word : singleQuote(word);
+}
+
+export function singleQuote(text: string): string {
+  return `'${text.replaceAll("'", "'\\''")}'`;
 }

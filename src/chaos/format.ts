@@ -1,6 +1,9 @@
 // Formats numbers, durations and commands for the report, the CLI summary and the messages of a chaos run. No side
 // effects.
 
+import { countOf } from '../base/plural.js';
+import { quoteForShell } from '../base/shell.js';
+
 /** `12,345`. */
 export function formatNumber(value: number): string {
   return Math.round(value)
@@ -32,7 +35,7 @@ export function formatPreciseTime(milliseconds: number): string {
 
 /** Formats a count with its noun: `1 fault`, `3 faults`. */
 export function formatCount(count: number, one: string, many = `${one}s`): string {
-  return `${formatNumber(count)} ${count === 1 ? one : many}`;
+  return countOf(count, one, many, formatNumber);
 }
 
 /** Formats a fraction from 0 to 1: `42 %`. */
@@ -42,7 +45,5 @@ export function formatPercent(share: number): string {
 
 /** Joins words into a command line for a POSIX shell. */
 export function formatCommand(words: readonly string[]): string {
-  return words
-    .map((word) => (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`))
-    .join(' ');
+  return words.map(quoteForShell).join(' ');
 }

@@ -3,6 +3,7 @@
 import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
 import { escapeControls } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import { formatPeriod, type Period } from '../../server/backup/periods.js';
 import { alignColumns, formatBytes } from '../terminal/output.js';
 
@@ -78,7 +79,7 @@ function uncommittedEntriesRows({ source, index, commitIndex }: BackupHeader): s
 }
 
 export function describeContents({ versions, deletions, bytes }: BackupTotals): string {
-  const counts = `${versions} ${versions === 1 ? 'version' : 'versions'} of keys and ${deletions} tombstones`;
+  const counts = `${countOf(versions, 'version')} of keys and ${deletions} tombstones`;
   return `${counts}, ${formatBytes(bytes)}`;
 }
 

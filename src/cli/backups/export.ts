@@ -2,6 +2,7 @@
 
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { toJsonLine, bytesToJson } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import { suggestsOtherThanExport } from '../import/formats.js';
 import { failOnStdoutWriteError, printMessage, writeData } from '../terminal/output.js';
 import { AtomicFile } from './atomic-file.js';
@@ -75,7 +76,7 @@ export async function writeExport(
     left === 0
       ? ''
       : `; skipped ${left} attached to a lease or with a TTL (use --leased to export them as permanent keys)`;
-  printMessage(`${written} ${written === 1 ? 'key' : 'keys'} at revision ${facts.revision}${others}`);
+  printMessage(`${countOf(written, 'key')} at revision ${facts.revision}${others}`);
 }
 
 function formatEntryLine({ key, value, modRevision }: ExportedEntry): string {

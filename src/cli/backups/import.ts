@@ -4,6 +4,7 @@
 
 import { KvorumError, type Entry, type KvorumClient } from '../../client/index.js';
 import { bytesToJson, escapeBytes, escapeKey } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
@@ -97,7 +98,7 @@ export async function printEntries(
       else await writeLine(`${escapeKey(key)}\t${escapeBytes(value)}`);
     }
   }
-  if (!json) printMessage(`dry run: would import ${count} ${count === 1 ? 'key' : 'keys'}; nothing was written`);
+  if (!json) printMessage(`dry run: would import ${countOf(count, 'key')}; nothing was written`);
 }
 
 function meetsImportCondition(
@@ -137,7 +138,7 @@ async function bumpRevisionTo(client: KvorumClient, wanted: number, options: Imp
 function summarizeImport({ written, same, left }: ImportCounts, only: ImportOptions['writeCondition']): string {
   const why = only === 'absent' ? 'a different value exists' : 'modified since the export';
   const others = left === 0 ? '' : `, ${left} skipped (${why})`;
-  return `wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value${others}`;
+  return `wrote ${countOf(written, 'key')}, ${same} already had the same value${others}`;
 }
 
 export async function writeBatch(

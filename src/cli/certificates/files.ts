@@ -16,6 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
+import { quoteForShell } from '../../base/shell.js';
 import { decodePemText, readKey, type TextWithSource } from '../../certificates/pem.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -25,8 +26,7 @@ import { ignoreInGit } from '../terminal/git-ignore.js';
 /** The command line to suggest to the user, with `--folder` unless it is the default. */
 export function suggestedCommand(subcommand: string, directory: string): string {
   if (directory === defaultCertDirectory) return `kvorum cert ${subcommand}`;
-  const quoted = /^[\w./-]+$/.test(directory) ? directory : `'${directory.replaceAll("'", "'\\''")}'`;
-  return `kvorum cert ${subcommand} --folder ${quoted}`;
+  return `kvorum cert ${subcommand} --folder ${quoteForShell(directory)}`;
 }
 
 /** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */

@@ -2,6 +2,7 @@
 // to stdout and progress to stderr.
 
 import type { Command } from 'commander';
+import { countOf } from '../../base/plural.js';
 import { connect, type KvorumClient } from '../../client/index.js';
 import type { LocalCluster } from '../../local/local-cluster.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
@@ -123,7 +124,7 @@ function workloadsFromFlags(flags: BenchFlags, valueBytes: number): Workload[] {
 }
 
 function workloadName(workload: Workload): string {
-  const clients = workload.clients === 1 ? '1 client' : `${workload.clients} clients`;
+  const clients = countOf(workload.clients, 'client');
   return `${operationName(workload)}, ${clients}, ${workload.valueBytes} bytes`;
 }
 

@@ -3,6 +3,7 @@
 import type { Command } from 'commander';
 import { fromByteString, prefixEnd, toByteString } from '../../base/bytes.js';
 import { bytesToJson, escapeKey, parseKey } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import { KvorumError, type ClusterStatus, type Kvorum } from '../../client/index.js';
 import { PrefixSizes, type PrefixSize, type SizeReport } from '../prefix-sizes.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -137,7 +138,7 @@ function reportLines({ total, ungrouped, prefixes, prefixCount, largestKeys }: S
   return [
     ...alignColumns([['size', 'share', 'keys', 'prefix'], ...rows.map(formatSize)], [0, 1, 2]),
     ...(prefixCount > prefixes.length ? [`(${prefixCount - prefixes.length} smaller prefixes are left out)`] : []),
-    `total: ${formatBytes(total.bytes)} in ${total.keys} ${total.keys === 1 ? 'key' : 'keys'}`,
+    `total: ${formatBytes(total.bytes)} in ${countOf(total.keys, 'key')}`,
     '',
     ...alignColumns([['size', 'largest keys'], ...keyRows], [0]),
   ];

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import type { Change, Difference, Entry, UndoResult } from '../../client/index.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import { parseDate } from '../terminal/moment.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
@@ -100,7 +101,7 @@ function addUndoCommand(program: Command): void {
         warning: await findPartialUndoWarning(client, revision, rangeFromFlags(flags)),
       }));
       if (flags.json) await writeJson(done);
-      else await writeLine(`wrote ${done.keys} ${done.keys === 1 ? 'key' : 'keys'}, revision ${done.revision}`);
+      else await writeLine(`wrote ${countOf(done.keys, 'key')}, revision ${done.revision}`);
       reportLeasedKeys(done);
       if (warning !== undefined) printMessage(warning);
     });
@@ -118,7 +119,7 @@ function reportLeasedKeys({ madePermanent, skipped }: UndoResult): void {
 /** Lists every key, because the command cannot be repeated to see the rest. */
 function describeLeasedKeys(keys: readonly string[]): string {
   const names = keys.map((key) => escapeKey(Buffer.from(key))).join(', ');
-  return `${keys.length} ${keys.length === 1 ? 'key' : 'keys'} that had a lease or a TTL: ${names}`;
+  return `${countOf(keys.length, 'key')} that had a lease or a TTL: ${names}`;
 }
 
 function addRevisionAtCommand(program: Command): void {

@@ -2,6 +2,7 @@
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { escapeKey } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import type { KvorumClient } from '../../client/index.js';
 import type { Period } from '../../revert/decision.js';
 import { hasKeys, spansOfPrefixes } from '../../revert/plan.js';
@@ -78,12 +79,12 @@ export function warnIfAllChangedLater(tally: Tally, longerPlan: string): void {
 export function warnOfExpiredKeys({ expired }: Tally): void {
   if (expired.missing > 0) {
     printMessage(
-      `warning: the period gave a TTL or a lease to ${formatKeyCount(expired.missing)} that later expired or were deleted; to restore them, add --restore-expired`,
+      `warning: the period gave a TTL or a lease to ${countOf(expired.missing, 'key')} that later expired or were deleted; to restore them, add --restore-expired`,
     );
   }
   if (expired.restored > 0) {
     printMessage(
-      `warning: history cannot tell an expiry from a delete, so --restore-expired also restores what a client has deleted; this concerns ${formatKeyCount(expired.restored)}`,
+      `warning: history cannot tell an expiry from a delete, so --restore-expired also restores what a client has deleted; this concerns ${countOf(expired.restored, 'key')}`,
     );
   }
 }
@@ -92,12 +93,12 @@ export function warnOfExpiredKeys({ expired }: Tally): void {
 export function warnOfEndedTtls({ counts }: Tally, isAsPlanned: boolean): void {
   if (counts.ttlEnded > 0) {
     printMessage(
-      `warning: the old TTL of ${formatKeyCount(counts.ttlEnded)} has run out or was evicted since the plan, so they were not reverted; kvorum history shows their old values`,
+      `warning: the old TTL of ${countOf(counts.ttlEnded, 'key')} has run out or was evicted since the plan, so they were not reverted; kvorum history shows their old values`,
     );
   }
   if (counts.notRestored > 0 && !isAsPlanned) {
     printMessage(
-      `warning: the old lease or TTL of ${formatKeyCount(counts.notRestored)} could not be restored, so they are now absent; a TTL also ends early if its lease is evicted, and the command that a plan prints keeps such keys with --planned-ttls`,
+      `warning: the old lease or TTL of ${countOf(counts.notRestored, 'key')} could not be restored, so they are now absent; a TTL also ends early if its lease is evicted, and the command that a plan prints keeps such keys with --planned-ttls`,
     );
   }
 }
@@ -105,7 +106,7 @@ export function warnOfEndedTtls({ counts }: Tally, isAsPlanned: boolean): void {
 /** `otherWrites` is `undefined` if they could not be counted. */
 export function warnOfOtherWrites(otherWrites: number | undefined): void {
   if (otherWrites === 0) return;
-  const count = otherWrites === undefined ? 'any writes' : `${otherWrites} ${otherWrites === 1 ? 'write' : 'writes'}`;
+  const count = otherWrites === undefined ? 'any writes' : countOf(otherWrites, 'write');
   printMessage(
     `warning: the command that takes this revert back also takes back ${count} that other clients made to these prefixes while it ran; check its plan, and narrow --prefix`,
   );
@@ -114,10 +115,6 @@ export function warnOfOtherWrites(otherWrites: number | undefined): void {
 export function warnOfEarlierRun({ revertedEarlier: { count, firstRevision } }: Tally): void {
   if (count === 0) return;
   printMessage(
-    `warning: ${formatKeyCount(count)} had been reverted before, from revision ${firstRevision} on; if an earlier, interrupted run did that, its writes lie outside the period that takes this run back`,
+    `warning: ${countOf(count, 'key')} had been reverted before, from revision ${firstRevision} on; if an earlier, interrupted run did that, its writes lie outside the period that takes this run back`,
   );
-}
-
-function formatKeyCount(count: number): string {
-  return `${count} ${count === 1 ? 'key' : 'keys'}`;
 }

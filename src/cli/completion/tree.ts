@@ -62,8 +62,3 @@ function placeholderToCompletion(placeholder: string): ValueCompletion {
 function firstClause(description: string): string {
   return description.replace(/\s+/g, ' ').replace(/(; | \(default|: a number with).*$/, '');
 }
-
-/** Quotes text as one word for bash or zsh. */
-export function quote(text: string): string {
-  return `'${text.replaceAll("'", "'\\''")}'`;
-}

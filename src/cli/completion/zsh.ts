@@ -1,7 +1,8 @@
 // Generates the completion script for zsh. It works both sourced and as the file `_kvorum` in `fpath`.
 
 import { assertNever } from '../../base/assert.js';
-import { quote, type CommandSpec, type OptionSpec, type ValueCompletion } from './tree.js';
+import { singleQuote } from '../../base/shell.js';
+import type { CommandSpec, OptionSpec, ValueCompletion } from './tree.js';
 
 export function zshScript(commands: readonly CommandSpec[]): string {
   return `#compdef kvorum
@@ -39,9 +40,9 @@ if [[ $funcstack[1] == _kvorum ]]; then _kvorum "$@"; else compdef _kvorum kvoru
 function renderCase({ path, subcommands, options, values }: CommandSpec): string {
   const specs = [...options.flatMap(renderOptionSpecs), `*:argument:${renderAction(values)}`];
   const names = subcommands.map(({ name, description }) => `${name}:${description}`);
-  return `    ${quote(path)})
-      subcommands=(${names.map(quote).join(' ')})
-      specs=(${specs.map(quote).join(' ')}) ;;`;
+  return `    ${singleQuote(path)})
+      subcommands=(${names.map(singleQuote).join(' ')})
+      specs=(${specs.map(singleQuote).join(' ')}) ;;`;
 }
 
 /** Specs for `_arguments`. The `*` keeps an option available after its first use, as some can be repeated. */

@@ -2,6 +2,7 @@
 // before anything is written. The cluster's revision is then raised past etcd's, so revisions and fencing tokens
 // keep rising for the clients that move, and its history is compacted, so that no watch resumes at a position of etcd.
 
+import { countOf } from '../../base/plural.js';
 import { checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/copied-value.js';
 import { KvorumError, type KvorumClient } from '../../client/index.js';
@@ -123,7 +124,7 @@ async function* withProgress(keys: AsyncIterable<KeyValue>, label: string, total
 function checkKeysWithinLimits({ unstorableCount, unstorableKeys }: ScanSummary): void {
   if (unstorableCount === 0) return;
   const more = unstorableCount > unstorableKeys.length ? [`and ${unstorableCount - unstorableKeys.length} more`] : [];
-  const problem = `cannot import ${unstorableCount} ${unstorableCount === 1 ? 'key' : 'keys'} of etcd, so nothing was written; delete or shorten them in etcd, or leave them out with --prefix`;
+  const problem = `cannot import ${countOf(unstorableCount, 'key')} of etcd, so nothing was written; delete or shorten them in etcd, or leave them out with --prefix`;
   for (const line of [...unstorableKeys, ...more]) printMessage(`too large: ${line}`);
   throw new KvorumError('TOO_LARGE', problem);
 }
@@ -161,5 +162,5 @@ function sourceChangedError(revision: number, latest: number): KvorumError {
 
 function summarizeImport({ written, same, left, leased }: ImportCounts & { leased: number }, revision: number): string {
   const existing = left === 0 ? '' : `, ${left} skipped (a different value exists)`;
-  return `copied revision ${revision} of etcd: wrote ${written} ${written === 1 ? 'key' : 'keys'}, ${same} already had the same value, ${leased} skipped (attached to a lease)${existing}`;
+  return `copied revision ${revision} of etcd: wrote ${countOf(written, 'key')}, ${same} already had the same value, ${leased} skipped (attached to a lease)${existing}`;
 }

@@ -1,6 +1,7 @@
 // Parses a YAML file into a tree that keeps scalars as written, with aliases and merge keys resolved.
 
 import { isAlias, isMap, isNode, isPair, isScalar, isSeq, type Node, type Pair, type Scalar } from 'yaml';
+import { countOf } from '../../base/plural.js';
 import { quotingAdvice, valueLikeCommentPattern } from '../terminal/transaction-yaml.js';
 import { parseYamlFile, type YamlFile } from '../terminal/yaml-file.js';
 import { FileError, type WarnFunction } from './entries.js';
@@ -47,7 +48,7 @@ function chooseDocument(startLineNumbers: readonly number[], documentNumber: num
   const { length } = startLineNumbers;
   if (documentNumber !== undefined) {
     if (documentNumber <= length) return documentNumber - 1;
-    const found = `${length} YAML ${length === 1 ? 'document' : 'documents'} with data`;
+    const found = `${countOf(length, 'YAML document')} with data`;
     throw new FileError(startLineNumbers.at(-1) ?? 1, `--document is ${documentNumber}, but the file holds ${found}`);
   }
   const [, secondLineNumber] = startLineNumbers;

@@ -1,5 +1,6 @@
 // Aggregates the results of `kvorum sim` over all seeds: totals, coverage, failures and the exit code.
 
+import { countOf } from '../../base/plural.js';
 import { exitCodes } from '../terminal/exit-codes.js';
 import { fullCoverageSeedsMin, findMissedCoverage } from '../../sim/run/coverage.js';
 import { colorize } from '../terminal/output.js';
@@ -81,7 +82,7 @@ export class SimReport {
     const { seedsPerSecond, eventsPerSecond, virtualSecondsPerSecond } = this.rates;
     const failed = this.failedSeedCount === 0 ? '' : `, ${this.failedSeedCount} failed`;
     const speed = `${seedsPerSecond} seeds/s, ${eventsPerSecond} events/s`;
-    const seeds = this.seedCount === 1 ? '1 seed' : `${this.seedCount} seeds`;
+    const seeds = countOf(this.seedCount, 'seed');
     return `${seeds}${failed}, ${speed}, ${virtualSecondsPerSecond} virtual s/s`;
   }
 

@@ -1,5 +1,6 @@
 // Describes a request to the HTTP API, and writes it as a curl command for a POSIX shell.
 
+import { singleQuote } from '../../base/shell.js';
 import { toEditableText, encodeUtf8, percentEncode, type ByteString } from './bytes.js';
 
 export type Query = Readonly<Record<string, ByteString | readonly ByteString[] | number | undefined>>;
@@ -30,8 +31,6 @@ export function toQueryString(query: Query = {}): string {
   return pairs.length === 0 ? '' : `?${pairs.join('&')}`;
 }
 
-const shellQuote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
-
 export interface CurlTarget {
   readonly origin: string;
   readonly hasToken: boolean;
@@ -50,15 +49,15 @@ const curlTlsFlags = Object.entries({ cacert: 'KVORUM_CA', cert: 'KVORUM_CERT', 
 export function formatCurl({ method, path, query, headers = {}, body }: ApiCall, target: CurlTarget): string {
   const text = body === undefined ? undefined : toEditableText(body);
   // A pipe has no limit on its length, and curl would take a leading @ for a file name.
-  const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : shellQuote(text);
+  const input = text === undefined ? `${btoa(body ?? '')} | base64 -d` : singleQuote(text);
   return [
     ...(body === undefined ? [] : [`printf %s ${input} |`]),
     'curl -sS',
     ...(method === undefined ? [] : [`-X ${method}`]),
     ...(target.isSecure ? curlTlsFlags : []),
     ...(target.hasToken ? ['-H "Authorization: Bearer $KVORUM_TOKEN"'] : []),
-    ...Object.entries(headers).map(([name, value]) => `-H ${shellQuote(`${name}: ${value}`)}`),
+    ...Object.entries(headers).map(([name, value]) => `-H ${singleQuote(`${name}: ${value}`)}`),
     ...(body === undefined ? [] : ['--data-binary @-']),
-    shellQuote(target.origin + path + toQueryString(query)),
+    singleQuote(target.origin + path + toQueryString(query)),
   ].join(' ');
 }

@@ -1,5 +1,7 @@
 // Formats numbers, sizes, durations, times and JSON.
 
+import { countOf } from '../../base/plural.js';
+
 const numberFormat = new Intl.NumberFormat('en-US');
 
 export function formatCount(count: number | undefined): string {
@@ -7,7 +9,7 @@ export function formatCount(count: number | undefined): string {
 }
 
 export function pluralize(count: number, noun: string): string {
-  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+  return countOf(count, noun, `${noun}s`, formatCount);
 }
 
 export function formatBytes(bytes: number | undefined): string {

@@ -2,6 +2,7 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
+import { countOf } from '../../../base/plural.js';
 import type { Kvorum } from '../../../client/index.js';
 import { countDue, type DueCounts } from '../../../kit/log/due.js';
 import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
@@ -52,18 +53,14 @@ function formatRetention(retentionMs: number): string {
 function describeRetention(retentionMs: number): string {
   if (retentionMs === Infinity) return 'forever';
   const { count, unit } = splitDuration(retentionMs);
-  return `for ${formatCount(count, wordByUnit[unit])}`;
-}
-
-export function formatCount(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+  return `for ${countOf(count, wordByUnit[unit])}`;
 }
 
 function describeDue(due: DueCounts | undefined): string {
   if (due === undefined) return 'what is due for deletion could not be counted';
   const { events, streams, more } = due;
   if (events + streams === 0 && !more) return 'nothing is due for deletion now';
-  const counts = `${formatCount(events, 'published event')} and ${formatCount(streams, 'finished stream')}`;
+  const counts = `${countOf(events, 'published event')} and ${countOf(streams, 'finished stream')}`;
   return `${more ? 'at least ' : ''}${counts} are due for deletion now`;
 }
 

@@ -4,6 +4,7 @@
 import type { Command } from 'commander';
 import { toByteString } from '../../../base/bytes.js';
 import { parseKey } from '../../../base/escapes.js';
+import { countOf } from '../../../base/plural.js';
 import { KvorumError, type KvorumClient } from '../../../client/index.js';
 import { checkName } from '../../../kit/common/arguments.js';
 import { formatDiscardCommand } from '../../../kit/log/discard-command.js';
@@ -20,7 +21,7 @@ import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Mome
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../../terminal/output.js';
 import { startInexactTimeCheck } from '../inexact-time.js';
-import { formatCount, readSettings, warnIfDue } from './log-retention.js';
+import { readSettings, warnIfDue } from './log-retention.js';
 import { parsePrefix, writeRow } from './shared.js';
 
 interface UntrimFlags extends ClientFlags {
@@ -53,16 +54,14 @@ async function untrimLog(prefix: string, flags: UntrimFlags, command: Command): 
     await readSettings(client, keys);
     const result = await restoreDeleted(client, keys, flags, typedConnectionOptions(command));
     const { events, streams, reused } = result;
-    await writeRow(flags, result, [
-      `restored ${formatCount(events, 'published event')} and ${formatCount(streams, 'stream')}`,
-    ]);
+    await writeRow(flags, result, [`restored ${countOf(events, 'published event')} and ${countOf(streams, 'stream')}`]);
     if (events + streams + reused === 0) {
       printMessage(
         'warning: nothing that was deleted after --from is missing; if events are still missing, give an earlier --from while the history lasts',
       );
     }
     await warnIfDue(client, keys);
-    if (reused > 0) throw new NonZeroResultError('keysKept', `${formatCount(reused, 'stream')} could not be restored`);
+    if (reused > 0) throw new NonZeroResultError('keysKept', `${countOf(reused, 'stream')} could not be restored`);
   });
 }
 
@@ -110,6 +109,6 @@ async function discardPartialStream(prefix: string, name: string, flags: ClientF
   });
   if (state === 'whole')
     throw new KvorumError('CONFLICT', `the stream ${JSON.stringify(stream)} is not partial, so it was kept`);
-  const text = events > 0 ? `deleted ${formatCount(events, 'event')} of ${stream}` : `no event of ${stream} is left`;
+  const text = events > 0 ? `deleted ${countOf(events, 'event')} of ${stream}` : `no event of ${stream} is left`;
   await writeRow(flags, { stream, deleted: events }, [text]);
 }

@@ -2,6 +2,7 @@
 
 import { inspect } from 'node:util';
 import { KvorumError } from '../../../base/errors.js';
+import { countOf } from '../../../base/plural.js';
 import type { RunPlan } from '../plan.js';
 import type { RealWork } from '../run/real-work.js';
 import type { RunOutcome } from '../run/run.js';
@@ -25,10 +26,6 @@ const recoveryMsMax = 3_600_000;
 export function failureSignature({ end }: RunOutcome): string | undefined {
   if (end.type === 'passed') return undefined;
   return end.type === 'hung' ? 'hung' : errorSignature(end.error);
-}
-
-export function countOf(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 /** The error for a run that fails because of its faults. `runNumber` is absent for a replay. */

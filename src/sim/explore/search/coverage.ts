@@ -1,7 +1,7 @@
 // Keeps track of what a search has tried, and says what it has not.
 
+import { countOf } from '../../../base/plural.js';
 import { faultKinds, optionalKinds, outageMsMax } from '../plan.js';
-import { countOf } from '../report/failures.js';
 import { isAction } from '../requests/steps.js';
 import type { RunOutcome } from '../run/run.js';
 import type { ExploreResult, FaultKind } from '../types.js';

@@ -1,7 +1,8 @@
 // Repeats the one run that an earlier failure has printed.
 
+import { countOf } from '../../../base/plural.js';
 import type { RunPlan } from '../plan.js';
-import { countOf, staleReplayError } from '../report/failures.js';
+import { staleReplayError } from '../report/failures.js';
 import type { ExploreResult } from '../types.js';
 import { diagnoseFailure } from './diagnosis.js';
 import type { Runner } from './runner.js';
