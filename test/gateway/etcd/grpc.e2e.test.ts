@@ -395,11 +395,19 @@ test('a connection that stalls in its preface, or sends noise after it, is close
 });
 
 test('a preface that waits behind the input of others does not time out', async () => {
-  const { dial, sockets } = await serve({ limits: { prefaceTimeoutMs: 20 } });
-  const step = vi.spyOn(Http2Socket.prototype, 'step').mockReturnValue(0);
-  const refresh = vi.spyOn(GrpcServer.prototype as unknown as { onPrefaceTimeout(): void }, 'onPrefaceTimeout');
+  const { dial, sockets, port } = await serve({ limits: { prefaceTimeoutMs: 20 } });
+  const { step: readInput } = Http2Socket.prototype;
+  const step = vi.spyOn(Http2Socket.prototype, 'step').mockImplementation(function (this: Http2Socket) {
+    return this === sockets[0] ? 0 : readInput.call(this);
+  });
   const session = dial();
-  await until(() => session.destroyed || refresh.mock.calls.length >= 2, 'two preface timeouts');
+  await until(() => sockets.length > 0, 'the connection');
+  // Two later connections stall in their prefaces and time out, one after the other.
+  for (let round = 0; round < 2; round++) {
+    const { socket } = await dialRaw(port, wire.preface);
+    await until(() => socket.destroyed, 'a stalled connection to be closed');
+  }
+  expect(session.destroyed).toBe(false);
   step.mockRestore();
   sockets[0]?.wake();
   expect(await call(session, request)).toBe('0');

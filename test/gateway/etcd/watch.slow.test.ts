@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
-import { RaftLoop } from '../../../src/server/replica/loop.js';
 import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { decodePeerFrames } from '../../../src/wire/peers/codec.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, pairs, untilVirtual, type Given, type Received, type TestStream } from './harness.js';
 
@@ -83,17 +83,20 @@ describe('creating and cancelling', () => {
   });
 
   test('create requests share read barriers, within a stream and between streams', async () => {
-    const barrier = vi.spyOn(node.backend, 'awaitReadBarrier');
-    const steps = vi.spyOn(RaftLoop.prototype, 'step');
+    const { networkHandler } =
+      cluster.machines.find(({ name }) => name === cluster.leader)?.node ?? expect.unreachable();
+    const toLeader = vi.spyOn(networkHandler, 'onMessage');
     const requests = Array.from({ length: 100 }, () => ({ create_request: { key: 'shared' } }));
     const opened = [1, 2, 3, 4].map(() => node.open('Watch.Watch').send(...requests));
     streams.push(...opened);
     for (const stream of opened)
       expect((await stream.take(100)).map(({ watch_id }) => Number(watch_id))).toEqual([...requests.keys()]);
-    expect(barrier).toHaveBeenCalledTimes(4);
+    const frames = toLeader.mock.calls.flatMap(([, message]) => decodePeerFrames(message));
+    toLeader.mockRestore();
     // The streams need two rounds. The watch hub may run one of its own.
-    expect(steps.mock.calls.filter(([{ kind }]) => kind === 'readIndex').length).toBeOneOf([2, 3]);
-    for (const spy of [barrier, steps]) spy.mockRestore();
+    expect(frames.filter((frame) => frame.kind === 'raft' && frame.message.kind === 'readIndex').length).toBeOneOf([
+      2, 3,
+    ]);
   });
 
   test('a create request never relies on a read barrier that began before it arrived', async () => {
