@@ -31,7 +31,7 @@ export function entryDataBytes(key: ByteString, valueBytes: number): number {
 }
 
 /** Whether the compare requires the revision of an existing key, such as the claim of a task. */
-export function isFence(compare: Compare): compare is CompareNumber {
+export function isFence(compare: Compare): compare is CompareNumber & { readonly relation: '=' } {
   return compare.kind === 'modRevision' && compare.relation === '=' && compare.number > 0;
 }
 
