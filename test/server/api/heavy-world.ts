@@ -8,7 +8,7 @@ import { Requests } from '../../../src/server/api/requests.js';
 import { StatusRequests } from '../../../src/server/api/status-requests.js';
 import { SessionLimiter } from '../../../src/server/api/session-limiter.js';
 import { FreshnessClock } from '../../../src/server/replica/freshness-clock.js';
-import type { NodeStatus } from '../../../src/wire/clients/status.js';
+import type { LocalStatus } from '../../../src/wire/clients/status.js';
 import { VirtualTime } from '../../fake-time.js';
 import { FakeStore } from '../../kv/fake-store.js';
 import { openMachine } from '../../kv/helpers.js';
@@ -130,7 +130,7 @@ export class HeavyWorld {
     for (let round = 0; round < count; round++) this.tick();
   }
 
-  private makeStatus(): NodeStatus {
+  private makeStatus(): LocalStatus {
     this.statusesMade++;
     const hash = '0'.repeat(16);
     return {
@@ -154,6 +154,7 @@ export class HeavyWorld {
       protocolMax: 1,
       difference: undefined,
       trouble: '',
+      warnings: [],
       logBytes: 0,
     };
   }

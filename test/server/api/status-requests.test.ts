@@ -4,14 +4,14 @@ import { describe, expect, test } from 'vitest';
 import { StatusRequests } from '../../../src/server/api/status-requests.js';
 import { encodeClientMessages } from '../../../src/wire/clients/request-codec.js';
 import { forOlderRelease, withoutWarningsRequest } from '../../../src/wire/clients/requests.js';
-import type { NodeHealth, NodeStatus } from '../../../src/wire/clients/status.js';
+import type { LocalStatus, NodeHealth } from '../../../src/wire/clients/status.js';
 import { FakeCaller } from './websocket-world.js';
 
 function world() {
   let made = 0;
   let woken = 0;
   const statuses = new StatusRequests({
-    status: () => ({ pid: ++made }) as NodeStatus,
+    status: () => ({ pid: ++made }) as LocalStatus,
     health: () => ({ failuresTolerated: 1 }) as NodeHealth,
     placement: () => ({ priority: 3, roundTrips: [] }),
     scheduleFlush: () => woken++,
