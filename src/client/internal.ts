@@ -3,6 +3,7 @@
 
 export { isAborted, cancelOnAbort, abortReason, stopListening, submitAbortable } from './abort-signals.js';
 export { readNodeWallMs } from './access/access.js';
+export { hasReadRights } from './access/read-rights.js';
 export {
   copyOptions,
   describeArgument,

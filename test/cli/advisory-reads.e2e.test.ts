@@ -15,7 +15,7 @@ afterAll(cleanUpAll);
 test('a user with only the rights that a command needs causes no refusal', async () => {
   const file = join(temporaryDirectory(), 'audit.log');
   const { client, cluster, environment } = await startSingleNode({ audit: { file } });
-  const grants = ['jobs/', 'log/about'].map((prefix) => ({ prefix, read: true, write: true }));
+  const grants = ['jobs/', 'log/about', 'log/c/'].map((prefix) => ({ prefix, read: true, write: true }));
   await client.access.putRole({ name: 'jobs', grants });
   const connectAs = async (name: string, role: string) => {
     await client.access.putUser({ name, roles: [role] });
@@ -37,7 +37,8 @@ test('a user with only the rights that a command needs causes no refusal', async
     (await runCommand(line.split(' '), { environment: { ...environment, KVORUM_TOKEN: token } })).code === 0;
   expect(await succeeds('lock jobs/report --wait 0')).toBe(false);
   const lines = ['lock --show jobs/report', 'task show jobs/mails/ one', 'task workers jobs/mails/'];
-  for (const line of [...lines, 'log retention log/ 90d']) expect(await succeeds(line), line).toBe(true);
+  for (const line of [...lines, 'log retention log/ 90d', 'kit overview log/'])
+    expect(await succeeds(line), line).toBe(true);
   expect(await succeeds('access user put other')).toBe(false);
 
   const refusals = () => readFileSync(file, 'utf8').match(/^.*"denied".*$/gm) ?? [];

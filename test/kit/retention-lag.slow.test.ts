@@ -77,6 +77,14 @@ test('a log without a retention is never overdue', () =>
     expect((await checkLogRetention(kv, 10_000)).summary).toBe('no log has a retention');
   }));
 
+test('a log with corrupt settings keeps the figures of its followers', () =>
+  withNode(async (kv) => {
+    await kv.put(keys.settingsKey, 'corrupt');
+    const overview = await readOverview(kv, [keys.prefix]);
+    expect(overview).toMatchObject({ summaries: [{ kind: 'log', ready: 0 }], unreadable: [] });
+    expect(overview.summaries[0]).not.toHaveProperty('retentionOverdueMs');
+  }));
+
 test('doctor skips the logs if the cluster does not respond in time', () =>
   withNode(async (kv, cluster) => {
     for (const node of cluster.nodes) cluster.cut(node, 'main');

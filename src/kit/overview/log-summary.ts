@@ -15,7 +15,13 @@ export interface LogSummary {
   readonly queuePrefixes: readonly string[];
 }
 
-export async function summarizeLog(kv: Kvorum, prefix: string, about: LogSettings, nowMs: number): Promise<LogSummary> {
+/** The summary describes the retention only if `about` is given, which must then have one. */
+export async function summarizeLog(
+  kv: Kvorum,
+  prefix: string,
+  about: LogSettings | undefined,
+  nowMs: number,
+): Promise<LogSummary> {
   const keys = new LogKeys(prefix);
   const cursors = [...(await listCursors(kv, keys, { namesMax: followersMax + 1 }))];
   const reports = await Promise.all(
@@ -30,7 +36,7 @@ export async function summarizeLog(kv: Kvorum, prefix: string, about: LogSetting
     .sort((a, b) => Number(a.position > b.position) - Number(a.position < b.position));
   const [oldestMs, retentionLag] = await Promise.all([
     slowestFollower && readNextEventTimeMs(kv, keys, slowestFollower.position),
-    measureRetentionLag(kv, { keys, about, slowestFollower }, nowMs),
+    about && measureRetentionLag(kv, { keys, about, slowestFollower }, nowMs),
   ]);
   const summary: KitSummary = {
     kind: 'log',

@@ -5,9 +5,10 @@ import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
 import { checkPrefix } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { LogKeys, parseLogSettings } from '../log/layout.js';
+import { LogKeys } from '../log/layout.js';
 import { summarizeLog } from './log-summary.js';
 import { summarizeQueue } from './queue-summary.js';
+import { findMeasurableSettings } from './retention-lag.js';
 import type { KitOverview, KitSummary, UnreadablePrefix } from './types.js';
 
 export const overviewPrefixesMax = 50;
@@ -44,9 +45,11 @@ export async function readOverview(kv: Kvorum, prefixes: readonly string[]): Pro
 
   const [givenQueues, followerQueues]: [string[], string[]] = [[], []];
   await forEachPrefix(given, async (prefix) => {
-    const settings = await kv.get(new LogKeys(prefix).settingsKey);
+    const keys = new LogKeys(prefix);
+    const settings = await kv.get(keys.settingsKey);
     if (settings === undefined) return void givenQueues.push(prefix);
-    const { summary, queuePrefixes } = await summarizeLog(kv, prefix, parseLogSettings(settings), clock.wallMs());
+    const about = await findMeasurableSettings(kv, keys, settings);
+    const { summary, queuePrefixes } = await summarizeLog(kv, prefix, about, clock.wallMs());
     summaries.push(summary);
     followerQueues.push(...queuePrefixes);
   });

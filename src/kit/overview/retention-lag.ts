@@ -1,13 +1,14 @@
 // Measures how far the retention of an event log is behind, and why. It reads only the first and last records.
 
-import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, RangeOptions } from '../../client/index.js';
+import { hasReadRights } from '../../client/internal.js';
 import { extractStamp } from '../common/stamps.js';
 import {
   retentionMsOf,
   trimmedPosition,
   tryParseFinishRecord,
   tryParseHeader,
+  tryParseLogSettings,
   type LogKeys,
   type LogSettings,
 } from '../log/layout.js';
@@ -33,19 +34,32 @@ export interface LogState {
 
 type RetentionLag = Pick<KitSummary, 'retentionOverdueMs' | 'retentionBehind'>;
 
-/** Returns no figures if the log has no retention, or if the caller may read only its followers' progress. */
+/**
+ * Returns the settings if the log has a retention that the caller can measure. The other figures need neither valid settings
+ * nor the right to read events, and a refused read would leave a record in the audit log at each scrape.
+ */
+export async function findMeasurableSettings(
+  kv: Kvorum,
+  keys: LogKeys,
+  entry: Entry,
+): Promise<LogSettings | undefined> {
+  const about = tryParseLogSettings(entry);
+  if (about === undefined || retentionMsOf(about) === Infinity) return undefined;
+  const prefixes = about.keepMs === undefined ? [keys.eventsPrefix, keys.finishedPrefix] : [keys.eventsPrefix];
+  return (await hasReadRights(
+    kv.access,
+    prefixes.map((prefix) => ({ prefix })),
+  ))
+    ? about
+    : undefined;
+}
+
+/** The log must have a retention. */
 export async function measureRetentionLag(kv: Kvorum, log: LogState, nowMs: number): Promise<RetentionLag> {
-  const retentionMs = retentionMsOf(log.about);
-  if (retentionMs === Infinity) return {};
-  try {
-    const oldest = await readOldestRecord(kv, log);
-    const retentionOverdueMs = Math.max(0, Math.floor(nowMs - retentionMs - (oldest?.timeMs ?? Infinity)));
-    if (oldest === undefined || retentionOverdueMs <= behindAfterMs) return { retentionOverdueMs };
-    return { retentionOverdueMs, retentionBehind: await findCause(kv, log, oldest, nowMs) };
-  } catch (error) {
-    if (KvorumError.is(error, 'DENIED')) return {};
-    throw error;
-  }
+  const oldest = await readOldestRecord(kv, log);
+  const retentionOverdueMs = Math.max(0, Math.floor(nowMs - retentionMsOf(log.about) - (oldest?.timeMs ?? Infinity)));
+  if (oldest === undefined || retentionOverdueMs <= behindAfterMs) return { retentionOverdueMs };
+  return { retentionOverdueMs, retentionBehind: await findCause(kv, log, oldest, nowMs) };
 }
 
 /** Says why the expired records of a log are still stored, and what to do about it. */
