@@ -1,14 +1,19 @@
-// The reads that only improve a command's message leave no refusal in the audit log.
+// The reads that only improve a command's message leave no refusal in the audit log, and survive a slow connect.
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { z } from 'zod';
+import { Prng } from '../../src/base/prng.js';
 import { connect } from '../../src/client/index.js';
 import { log, task } from '../../src/kit/index.js';
-import { until, waitTimeoutMs } from '../waiting.js';
-import { cleanUpAll, onCleanup, runCommand, startSingleNode, temporaryDirectory } from '../e2e/processes.js';
+import { Proxy, unimpairedTraffic } from '../../src/local/proxy.js';
+import { aWhile, until, waitTimeoutMs } from '../waiting.js';
+import { freePorts } from '../ports.js';
+import { MixedCluster } from '../upgrade/cluster.js';
+import { root } from '../e2e/doc-examples.js';
+import { cleanUpAll, connectTo, onCleanup, runCommand, startSingleNode, temporaryDirectory } from '../e2e/processes.js';
 
 afterAll(cleanUpAll);
 
@@ -46,4 +51,28 @@ test('a user with only the rights that a command needs causes no refusal', async
   expect(refusals()).toHaveLength(1);
   await lock.release();
   await worker.close();
+});
+
+test('the time that a command takes to connect does not count towards the limit of its read', async () => {
+  const [port = 0] = await freePorts(1);
+  const link = new Proxy({ host: '127.0.0.1', port }, new Prng(0));
+  onCleanup(() => link.close());
+  const address = `127.0.0.1:${await link.listen()}`;
+  new MixedCluster([port], [address]).start('n1', root);
+  const kv = await connectTo([address]);
+  const lines = ['access role put app', 'access user put app', 'task limit mails/ --starts 1 --per-ms 1000'];
+  // On a machine that stalls, the read itself can be late.
+  await until(async () => {
+    await kv.access.putRole({ name: 'app', grants: [{ prefix: 'app/', read: true }] });
+    await kv.access.putUser({ name: 'app', roles: ['app'] });
+    await task(kv, 'mails/', { input: z.string() }).limit({ running: 5 });
+    const dialCount = link.dialCount;
+    link.setTrafficShapes({ ...unimpairedTraffic, mode: 'hold' }, unimpairedTraffic);
+    const results = Promise.all(lines.map((line) => runCommand([...line.split(' '), '--endpoints', address])));
+    await until(() => link.dialCount >= dialCount + lines.length, 'the commands to dial');
+    await aWhile(1_200);
+    link.setTrafficShapes(unimpairedTraffic, unimpairedTraffic);
+    for (const { stderr } of await results) expect(stderr).toMatch(/^warning: .*(loses|is removed)/m);
+    return true;
+  }, 'the warnings');
 });

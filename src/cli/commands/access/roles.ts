@@ -1,7 +1,16 @@
 // `kvorum access role`: lists, stores and removes roles.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { Access, AccessGrant, AccessVerb, CallOptions } from '../../../client/index.js';
+import type {
+  Access,
+  AccessChangeOptions,
+  AccessGrant,
+  AccessVerb,
+  AccessVersion,
+  CallOptions,
+  Kvorum,
+} from '../../../client/index.js';
+import { connectBeforeAdvisoryRead } from '../../advisory-read.js';
 import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
 import { addClientFlags, choiceListParser, type ClientFlags } from '../../terminal/options.js';
@@ -72,10 +81,11 @@ function putRole(name: string, flags: PutFlags): Promise<void> {
       ...verbs.filter((verb) => flags.verb?.includes(verb) !== true).map((verb) => `the verb ${verb}`),
     ];
   };
-  return applyChange(flags, `stored the role ${name}`, async (access, options, client) => {
+  const put = async (access: Access, options: AccessChangeOptions, client: Kvorum): Promise<AccessVersion> => {
     await warnOfLosses(client, `the role ${name}`, readLosses, 'put replaces all grants and verbs');
     return access.putRole(definition, options);
-  });
+  };
+  return applyChange(flags, `stored the role ${name}`, put, connectBeforeAdvisoryRead);
 }
 
 /** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */

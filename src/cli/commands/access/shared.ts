@@ -5,7 +5,13 @@ import type { Command } from 'commander';
 import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
 import { conditionOption } from '../../../client/undefined-conditions.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
-import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
+import {
+  addClientFlags,
+  integerParser,
+  withClient,
+  type ClientFlags,
+  type WithClientOptions,
+} from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 
 export interface AccessChangeFlags extends ClientFlags {
@@ -27,9 +33,10 @@ export async function applyChange(
   flags: AccessChangeFlags,
   done: string,
   action: (access: Access, options: AccessChangeOptions, client: Kvorum) => Promise<AccessVersion>,
+  connection?: WithClientOptions,
 ): Promise<void> {
   const options = conditionOption('ifVersion', flags.ifVersion);
-  const { version } = await withClient(flags, (client) => action(client.access, options, client));
+  const { version } = await withClient(flags, (client) => action(client.access, options, client), connection);
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }
 

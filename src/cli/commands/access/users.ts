@@ -2,7 +2,15 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { checkName } from '../../../client/access/arguments.js';
-import { KvorumError, type Access, type AccessVersion, type CallOptions } from '../../../client/index.js';
+import {
+  KvorumError,
+  type Access,
+  type AccessChangeOptions,
+  type AccessVersion,
+  type CallOptions,
+  type Kvorum,
+} from '../../../client/index.js';
+import { connectBeforeAdvisoryRead } from '../../advisory-read.js';
 import { writeRow } from '../kit/shared.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { addClientFlags, integerParser, type ClientFlags } from '../../terminal/options.js';
@@ -106,10 +114,11 @@ function putUser(name: string, flags: PutFlags): Promise<void> {
     ];
   };
   const advice = 'put replaces all roles and limits, and kvorum access user limit changes only limits';
-  return applyChange(flags, `stored the user ${name}`, async (access, options, client) => {
+  const put = async (access: Access, options: AccessChangeOptions, client: Kvorum): Promise<AccessVersion> => {
     await warnOfLosses(client, `the user ${name}`, readLosses, advice);
     return access.putUser(definition, options);
-  });
+  };
+  return applyChange(flags, `stored the user ${name}`, put, connectBeforeAdvisoryRead);
 }
 
 /** The write is conditional on the version that was read, so it cannot bring back a role that was just revoked. */

@@ -6,9 +6,9 @@ import type { Kvorum } from '../../../client/index.js';
 import { TaskAdmin } from '../../../kit/task/admin/admin.js';
 import { describeIgnoredLimits } from '../../../kit/task/stored/older-workers.js';
 import type { QueueLimits } from '../../../kit/task/types.js';
-import { tryAdvisoryRead } from '../../advisory-read.js';
+import { connectBeforeAdvisoryRead, tryAdvisoryRead } from '../../advisory-read.js';
 import { UsageError } from '../../terminal/exit-codes.js';
-import { integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
+import { integerParser, withClient, type ClientFlags, type WithClientOptions } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
 import { formatTime, writeRow } from './shared.js';
 
@@ -36,12 +36,13 @@ async function changeLimits(prefix: string, flags: LimitFlags): Promise<void> {
   const { running, starts, perMs, clear } = flags;
   if ((starts === undefined) !== (perMs === undefined)) throw new UsageError('give --starts and --per-ms together');
   const isChange = (clear ?? running ?? starts) !== undefined;
-  await changeAndPrintLimits(prefix, flags, async (admin, client) => {
+  const change = async (admin: TaskAdmin, client: Kvorum): Promise<void> => {
     if (!isChange) return;
     const check = { subject: 'the check for limits that are removed', needs: [{ prefix }], read: () => admin.limits() };
     if (clear === undefined) warnOfLostLimit((await tryAdvisoryRead(client, check)) ?? {}, flags);
     await admin.limit({ running, starts, perMs });
-  });
+  };
+  await changeAndPrintLimits(prefix, flags, change, isChange && clear === undefined ? connectBeforeAdvisoryRead : {});
 }
 
 function warnOfLostLimit({ running, starts, perMs }: QueueLimits, wanted: QueueLimits): void {
@@ -55,8 +56,9 @@ async function changeAndPrintLimits(
   prefix: string,
   flags: ClientFlags,
   change: (admin: TaskAdmin, client: Kvorum) => Promise<void>,
+  connection?: WithClientOptions,
 ): Promise<void> {
-  await withClient(flags, async (client) => {
+  const run = async (client: Kvorum): Promise<void> => {
     const admin = new TaskAdmin(client, prefix);
     await change(admin, client);
     const [limits, counts] = await Promise.all([admin.limits(), admin.counts()]);
@@ -76,5 +78,6 @@ async function changeAndPrintLimits(
       printMessage(escapeControls(message));
     }
     if (ignoredBy > 0) printMessage(escapeControls(describeIgnoredLimits(prefix, ignoredBy)));
-  });
+  };
+  await withClient(flags, run, connection);
 }
