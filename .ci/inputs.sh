@@ -19,7 +19,7 @@ code_of() {
   case $1 in
     endurance) printf ':!%s\n' .github bench '*.test.ts' ;;
     compose | systemd | kubernetes | toolchains) printf ':!%s\n' .github bench test/mutants '*.test.ts' ;;
-    sweep | sweep-all | network | package-managers)
+    comparison | sweep | sweep-all | network | package-managers)
       printf ':!%s\n' .github bench test/mutants '*.slow.test.ts' '*.e2e.test.ts' 'test/e2e/*.test.ts'
       ;;
     full) printf ':!%s\n' .github bench test/mutants '*.release.test.ts' ;;

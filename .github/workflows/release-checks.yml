@@ -22,6 +22,7 @@ jobs:
           - sweep
           - long
           - endurance
+          - comparison
           - compose
           - seeds
           - new-seeds

@@ -146,6 +146,7 @@ test.each([
   ['full', filesWithFullForm()],
   ['long', releaseFiles.filter((file) => !file.includes('package-managers'))],
   ['package-managers', releaseFiles.filter((file) => file.includes('package-managers'))],
+  ['comparison', releaseFiles.filter((file) => file.includes('comparison'))],
   ['mutants', mutants.flatMap((mutant) => mutant.test?.file ?? [])],
   ['endurance', ['test/endurance/run.ts']],
   ['network', ['test/network/run.ts', 'test/network/run-condition.ts']],

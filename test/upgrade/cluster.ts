@@ -14,11 +14,11 @@ export class MixedCluster {
   private readonly nodes = new Map<string, RunningCommand>();
 
   /** The nodes listen on `ports`. Members and clients reach them at `endpoints`, by default directly. */
-  constructor(ports: readonly number[], endpoints = ports.map((port) => `127.0.0.1:${port}`)) {
+  constructor(ports: readonly number[], endpoints = ports.map((port) => `127.0.0.1:${port}`), settings: object = {}) {
     this.ports = ports;
     this.endpoints = endpoints;
     const members = this.endpoints.map((address, index) => ({ id: `n${index + 1}`, address }));
-    writeFileSync(this.file, JSON.stringify({ members, wal: { segmentBytes: 1_048_576 } }));
+    writeFileSync(this.file, JSON.stringify({ members, wal: { segmentBytes: 1_048_576 }, ...settings }));
   }
 
   /** A cluster whose members are `roundTripMs` away from each other and from the clients. */
