@@ -122,22 +122,28 @@ test('push and done succeed when they were applied and their results are compact
     const queue = worker.queue('mail');
     const txn = vi.spyOn(worker, 'txn');
     /** The response is lost, and history is compacted before the retry arrives. */
-    const withLostResult = async <T>(write: () => Promise<T>, items: number): Promise<T> => {
+    const withLostResult = async <T>(write: () => Promise<T>, prefix: string, count: number): Promise<T> => {
       for (const node of nodes) cluster.cut(node, 'worker');
       const writing = write();
-      await cluster.waitFor(async () => (await kv.count({ prefix: 'mail/items/' })) === items);
+      await cluster.waitFor(async () => (await kv.count({ prefix })) === count);
       await kv.compact((await kv.put('other', '')).revision);
       await cluster.advance(5_000);
       cluster.heal();
       return writing;
     };
     await worker.put('started', '');
-    const { revision } = await withLostResult(() => queue.push('letter', { timeoutMs: 30_000 }), 1);
+    const { revision } = await withLostResult(() => queue.push('letter', { timeoutMs: 30_000 }), 'mail/items/', 1);
     const pushed = txn.mock.settledResults.at(-1);
     const job = await queue.take();
     expect(job.entry.createRevision).toBe(revision);
     // The result of a stamped put needs no history.
     expect(pushed).toMatchObject({ value: { results: [{ entry: { keyText: job.entry.keyText } }] } });
-    await withLostResult(() => job.done({ timeoutMs: 30_000 }), 0);
+    await withLostResult(() => job.done({ timeoutMs: 30_000 }), job.key, 0);
+    // Nor do the results of deletes, unless one of them found no key.
+    expect(txn.mock.settledResults.at(-1)).toMatchObject({ value: { results: [{ deleted: 1 }, { deleted: 1 }] } });
+    await queue.push('withdrawn');
+    const withdrawn = await queue.take();
+    await kv.delete(withdrawn.entry.keyText);
+    await withLostResult(() => withdrawn.done({ timeoutMs: 30_000 }), withdrawn.key, 0);
     expect(txn.mock.settledResults.at(-1)).toMatchObject({ value: { code: 'RESULT_GONE' } });
   }));
