@@ -106,9 +106,9 @@ export class Listeners {
   /** Warnings for the status. */
   get warnings(): NodeWarning[] {
     const own = toWarnings('certificate', this.certificates?.warnings);
-    if (own.length > 0 || !this.isExposed) return own;
+    if (!this.isExposed) return own;
     const message = `client authentication is off: anyone who can reach ${this.exposedAddress} has full access`;
-    return [{ kind: 'noAuthentication', message }];
+    return [...own, { kind: 'noAuthentication', message }];
   }
 
   /** Rejects with `CONFIG`, naming the address and the remedy, if an address cannot be bound. */

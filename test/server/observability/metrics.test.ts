@@ -1,7 +1,7 @@
 // A node's Prometheus metrics, and the log event of a member that is catching up.
 
 import { readFileSync } from 'node:fs';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { VirtualTime } from '../../fake-time.js';
 import { lintMetrics } from './metrics-lint.js';
 import { Credentials } from '../../../src/certificates/credentials.js';
@@ -346,6 +346,12 @@ describe('the authentication metrics', () => {
       expect(listeners.warnings).toEqual(open === 1 ? [{ kind: 'noAuthentication', message }] : []);
     },
   );
+
+  it('agree with the status while that also warns of a certificate', () => {
+    const listeners = listenersAt('0.0.0.0:7401', 'none');
+    vi.spyOn(listeners.certificates ?? expect.unreachable(), 'warnings', 'get').mockReturnValue('it expires soon');
+    expect(listeners.warnings.map(({ kind }) => kind)).toEqual(['certificate', 'noAuthentication']);
+  });
 
   it('show when the node certificate and each CA expire', async () => {
     const daysOf = async (listeners: Listeners): Promise<unknown[]> => {
