@@ -83,8 +83,8 @@ const probesPerSizeCheck = 64;
  */
 const pauseToMergeRatio = 1.5;
 /**
- * A merge also rewrites the tables at the edges of the garbage, however little there is. So while deletions continue,
- * the pause is repeated until they amount to this share of the history, within these two limits.
+ * A merge also rewrites the tables at the edges of the garbage, however little there is. So the pause is repeated
+ * until the new garbage amounts to this share of the history or to `gatheredBytesMax`, at most `repeatedPausesMax` times.
  */
 const gatheredShare = 1 / 8;
 const gatheredBytesMax = 64 * mebibyte;
