@@ -56,7 +56,7 @@ async function startEtcd(): Promise<System> {
   };
 }
 
-async function post(address: string, path: string, body: object): Promise<unknown> {
+export async function post(address: string, path: string, body: object): Promise<unknown> {
   const request = { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(3_000) };
   const response = await fetch(`http://${address}/v3/${path}`, request);
   if (!response.ok) throw new Error(await response.text());

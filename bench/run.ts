@@ -19,6 +19,7 @@ const benchmarks = new Map([
   ['http', "the HTTP API compared with etcd's JSON gateway, and the memory of watchers"],
   ['kit', 'events, tasks and sagas, compared with a put, pg-boss, DBOS and BullMQ'],
   ['large', 'filling, reading, backing up, repairing and deleting a million keys, compared with etcd'],
+  ['lease-expiry', "how late a dead holder's lease expires after a failover, compared with etcd"],
   ['leases', 'the cost of leases, locks and typed collections'],
   ['memory', "a node's memory under each kind of request, with stalled clients, and with many watchers"],
   ['neighbour', 'the latency of a quiet service beside a busy one'],
