@@ -5,6 +5,7 @@ import { mebibyte } from '../../src/base/settings.js';
 import { measureMemory } from '../../src/cli/bench/processes.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import type { KvorumClient } from '../../src/client/index.js';
+import { defaultNodeConfig } from '../../src/server/config/node-config.js';
 import { diskBaseBytes } from '../../src/server/resources/disk-sizing.js';
 import { connectBuild } from '../builds.js';
 import { startDistantKvorum } from '../distant-systems.js';
@@ -45,7 +46,7 @@ interface Sample {
 }
 
 const sampleIntervalMs = 5_000;
-/** A rise below this is noise. The log is compacted by halves, so its lowest size varies by a segment. */
+/** A rise below this is noise. The log's size varies by a segment. */
 const slackBySeries = {
   store: 32 * mebibyte,
   debt: 16 * mebibyte,
@@ -155,7 +156,10 @@ function evaluate(first: Sample, samples: readonly Sample[], writers: Writers, v
   if (samples.length < samplesMin) faults.push('the run is too short to show a trend');
   for (const [name, slack] of Object.entries(slackBySeries)) {
     const series = samples.map((sample) => sample[name as keyof typeof slackBySeries]);
-    if (keepsGrowing(series, slack)) faults.push(`${name} keeps growing`);
+    // The log is compacted only at its limit, which a slow workload takes the whole run to reach.
+    const floor = name === 'log' ? defaultNodeConfig.snapshot.logBytesMax : 0;
+    const counted = series.map((value) => Math.max(floor, value));
+    if (keepsGrowing(counted, slack)) faults.push(`${name} keeps growing`);
   }
   // The sizing rule adds two minutes of writes if they exceed the data every minute. A version counts 64 bytes and its key.
   const twoMinutesBytes = valueBytes === undefined ? 0 : 120 * operationsPerSecond * (valueBytes + 64 + 14);
