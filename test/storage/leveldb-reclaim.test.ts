@@ -188,6 +188,26 @@ describe('a pass', () => {
     expect(await settledMiB()).toBe(1);
   });
 
+  test.for([
+    { deletedMeanwhile: 0, pauseCount: 1 },
+    { deletedMeanwhile: 1, pauseCount: 4 },
+    { deletedMeanwhile: 30, pauseCount: 1 },
+  ])('pauses $pauseCount times after $deletedMeanwhile further deletions', async ({ deletedMeanwhile, pauseCount }) => {
+    const keys = keysOf(120);
+    await fill(keys);
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    vi.spyOn(GatedDatabase.prototype, 'isSlow', 'get').mockReturnValue(false);
+    vi.spyOn(GatedDatabase.prototype, 'getMany').mockImplementationOnce(async () => {
+      await remove(keys.slice(40, 40 + deletedMeanwhile));
+      // The merge takes this long, so each pause takes 21 ms.
+      vi.advanceTimersByTime(14);
+      return [];
+    });
+    await remove(keys.slice(0, 40));
+    await store.reclaimer.waitForIdle();
+    expect(timers.mock.calls.filter(([, delayMs]) => delayMs === 21)).toHaveLength(pauseCount);
+  });
+
   test('reclaims history that is still in the memtable', async () => {
     const keys = keysOf(40);
     await write(keys.map((key) => put(key)));
