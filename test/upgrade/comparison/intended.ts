@@ -154,7 +154,12 @@ export const intendedByProgram: Readonly<Record<string, readonly IntendedDiffere
     }),
   ],
   gateways: [
-    because(rightsFirst, { '*: allowed whoami': [1, 2], '*: allowed explainAccess': added(2) }),
+    because(rightsFirst, {
+      'overview: allowed whoami': [1, 2],
+      'overview: allowed explainAccess': added(2),
+      "the kit's metrics *: allowed whoami": [1, 2],
+      "the kit's metrics *: allowed explainAccess": added(2),
+    }),
     because(retentionLag, {
       'overview: allowed range': [1, 3],
       'overview: result.*.retentionOverdueMs': added('number'),
