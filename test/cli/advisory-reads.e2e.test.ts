@@ -10,6 +10,7 @@ import { connect } from '../../src/client/index.js';
 import { log, task } from '../../src/kit/index.js';
 import { Proxy, unimpairedTraffic } from '../../src/local/proxy.js';
 import { aWhile, until, waitTimeoutMs } from '../waiting.js';
+import { TinyServer } from '../client/tiny-server.js';
 import { freePorts } from '../ports.js';
 import { MixedCluster } from '../upgrade/cluster.js';
 import { root } from '../e2e/doc-examples.js';
@@ -75,4 +76,13 @@ test('the time that a command takes to connect does not count towards the limit 
     for (const { stderr } of await results) expect(stderr).toMatch(/^warning: .*(loses|is removed)/m);
     return true;
   }, 'the warnings');
+});
+
+test('a command that connects before its read still exits with 6 if the leader is silent', async () => {
+  const server = await new TinyServer().start();
+  onCleanup(() => server.stop());
+  server.isMute = true;
+  const args = ['access', 'user', 'put', 'app', '--timeout', '1s', '--endpoints', server.endpoint];
+  // On a machine that stalls, the command may not even have connected within its timeout.
+  await until(async () => (await runCommand(args)).code === 6, 'the exit code of a timeout');
 });

@@ -4,7 +4,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
 import { storeLimits } from '../../client/engine/limits.js';
-import { connect, type ConsistencyLevel, type KvorumClient, type TlsOptions } from '../../client/index.js';
+import { connect, KvorumError, type ConsistencyLevel, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
@@ -154,6 +154,8 @@ function formatSeconds(milliseconds: number): string {
 export interface WithClientOptions {
   /** Wait for a leader when connecting. Commands such as `status` work without one. */
   readonly needsLeader?: boolean;
+  /** Report a leader that is connected but silent with `TIMEOUT`, as a request does, instead of `UNAVAILABLE`. */
+  readonly reportsTimeout?: boolean;
   /** Connect only to the endpoints, not to the other members. */
   readonly endpointsOnly?: boolean;
   /** Aborts the wait for a leader. */
@@ -164,7 +166,7 @@ export interface WithClientOptions {
 export async function withClient<T>(
   flags: ClientFlags,
   action: (client: KvorumClient) => Promise<T>,
-  { needsLeader = false, endpointsOnly, signal }: WithClientOptions = {},
+  { needsLeader = false, reportsTimeout = false, endpointsOnly, signal }: WithClientOptions = {},
 ): Promise<T> {
   const { endpoints, tokenVariable, timeout } = flags;
   const files = tlsOptionsFromFlags(flags);
@@ -181,6 +183,8 @@ export async function withClient<T>(
     timeoutMs: timeout,
     lazy: !needsLeader,
     signal,
+  }).catch((error: unknown) => {
+    throw reportsTimeout && KvorumError.is(error) && KvorumError.is(error.cause, 'TIMEOUT') ? error.cause : error;
   });
   try {
     return await action(client);
