@@ -15,7 +15,7 @@ export interface LogSummary {
   readonly queuePrefixes: readonly string[];
 }
 
-/** The summary describes the retention only if `about` is given, which must then have one. */
+/** If `about` is given, it must have a retention, and the summary says how far that retention is behind. */
 export async function summarizeLog(
   kv: Kvorum,
   prefix: string,

@@ -46,12 +46,8 @@ export async function findMeasurableSettings(
   const about = tryParseLogSettings(entry);
   if (about === undefined || retentionMsOf(about) === Infinity) return undefined;
   const prefixes = about.keepMs === undefined ? [keys.eventsPrefix, keys.finishedPrefix] : [keys.eventsPrefix];
-  return (await hasReadRights(
-    kv.access,
-    prefixes.map((prefix) => ({ prefix })),
-  ))
-    ? about
-    : undefined;
+  const needs = prefixes.map((prefix) => ({ prefix }));
+  return (await hasReadRights(kv.access, needs)) ? about : undefined;
 }
 
 /** The log must have a retention. */
