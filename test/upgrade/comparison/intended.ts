@@ -17,7 +17,7 @@ const revertFields = because('A revert reports the times of its period, and more
   '*: result.output.*.expiredOrDeleted': added(0),
   '*: result.output.*.otherWrites': added(0),
   '*: result.output.*.revertedEarlier': added(0),
-  '*: allowed inspect': added(1),
+  '*revert*: allowed inspect': added(1),
 });
 
 const duplicate = 'CONFLICT/none {holder,index,key,operation,reason}';
