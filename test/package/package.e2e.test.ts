@@ -249,9 +249,9 @@ describe('an installed package', () => {
       .split('\n')
       .flatMap((url) => /\/kvorum\/dist\/(.+)$/.exec(url)?.[1] ?? []);
     expect(loaded).toContain('client/client.js');
-    // The client shares the wire format, the limits, the format levels and the access model with the server.
+    // The client shares the wire format, the limits, the rules of the quota, the format levels and the access model with the server.
     const allowed =
-      /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level|access\/(model|encoding|validation))\.js$/;
+      /^(client|base|wire|certificates|backup)\/|^kv\/(commands|format-level|quota-rules|access\/(model|encoding|validation))\.js$/;
     // To verify a backup, it also computes the content hash and decodes the TTL leases as a node does.
     const forBackups =
       /^kv\/(backup\/(access|integrity|ttl-leases)|revision-gaps|state-hash|records\/(access-record|checksum|failure|schema|skip-list))\.js$/;
