@@ -76,7 +76,7 @@ export const scrubMutants: readonly Mutant[] = [
   mutant(
     'SC10',
     'deletions get no time between two passes',
-    [reclaimer, 'if (this.isUrgent) return;', 'if (startedMs >= 0) return;'],
+    [reclaimer, 'if (this.isUrgent) return;', 'if (durationMs >= 0) return;'],
     [gateTest, 'the next pass waits for 1.5 times as long'],
   ),
   mutant(
