@@ -152,8 +152,9 @@ export class Applier {
       if (!this.applyNext()) break;
       if (clock.nowMs() - startedMs >= config.sliceMs) break;
     }
-    if (this.queuePosition >= this.committedEntries.length) {
-      this.committedEntries = [];
+    // A follower that lags never empties its queue, so applied entries are dropped once they make up half of it.
+    if (2 * this.queuePosition >= this.committedEntries.length) {
+      this.committedEntries = this.committedEntries.slice(this.queuePosition);
       this.queuePosition = 0;
     }
     if (this.stage !== 'halted' && stateMachine.appliedIndex > before)
