@@ -101,7 +101,8 @@ test('a busy log is trimmed more often than a quiet one', () =>
       return seconds;
     };
     const value = encodeEvent({ id: 'id', type: 'Added', timeMs: kv.clock.wallMs() });
-    for (const _batch of upTo(27)) await kv.batch(upTo(1_000).map(() => ({ putStamped: keys.eventsPrefix, value })));
+    const puts = upTo(1_000).map(() => ({ putStamped: keys.eventsPrefix, value }));
+    for (let batch = 0; batch < 27; batch++) await kv.batch(puts);
     await secondsUntilTrimmed();
     expect(await secondsUntilTrimmed()).toBeLessThan(25);
     expect(await secondsUntilTrimmed()).toBeGreaterThan(25);
