@@ -136,6 +136,10 @@ export const intendedByProgram: Readonly<Record<string, readonly IntendedDiffere
   ],
   revert: [
     revertFields,
+    because('A plan and a revert of an empty period also read the times of the period.', {
+      'the plan: allowed inspect': added(1),
+      'an empty period: allowed inspect': added(1),
+    }),
     because('A rerun reports the keys that an earlier run has reverted.', {
       'a second revert: result.output.1.revertedEarlier': added(4),
     }),
