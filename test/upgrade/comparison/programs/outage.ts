@@ -17,6 +17,17 @@ const commands = [
   'access user put ada',
 ];
 
+/**
+ * A refused call ends with TIMEOUT instead of UNAVAILABLE if a retry happens to be in flight at its deadline. Such calls
+ * are repeated twice at most, so a version that always reports TIMEOUT still differs.
+ */
+async function stableOutcomesOf(call: (n: number) => Promise<unknown>): Promise<string> {
+  for (let attempt = 1; ; attempt++) {
+    const outcomes = await outcomesOf(repeat(3, call));
+    if (attempt === 3 || !/TIMEOUT\/\w+ \{cause\b/.test(outcomes)) return outcomes;
+  }
+}
+
 /** Three calls of each kind, of which two wait for the first. */
 async function observeFailures(run: Run, kv: KvorumClient, situation: string): Promise<void> {
   const isUnavailable = async (): Promise<boolean> =>
@@ -35,7 +46,7 @@ async function observeFailures(run: Run, kv: KvorumClient, situation: string): P
     'indexed delete': (n) => users.delete('3', queued(n)),
     getBy: () => users.getBy('email', 'ada', options),
   };
-  const running = Object.entries(calls).map(([name, call]) => [name, outcomesOf(repeat(3, call))] as const);
+  const running = Object.entries(calls).map(([name, call]) => [name, stableOutcomesOf(call)] as const);
   for (const [name, outcomes] of running) await run.uncountedStep(`${situation}, ${name}`, () => outcomes);
 }
 
