@@ -1,5 +1,5 @@
 // npm run bench:run -- report: measures the tables of the README and of the performance and capacity pages, and draws
-// their chart. It takes about 30 minutes on two slow cores, and needs the machine to itself.
+// their chart. It takes about 45 minutes on two slow cores, and needs the machine to itself.
 //
 //   npm run bench:run -- report [--only fleet,large,...] [--render] [--trial]
 //

@@ -19,8 +19,9 @@ export const runs = {
     trial: '--rounds 1 --seconds 1',
   },
   large: {
-    command: 'large --keys 500000 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
-    trial: '--keys 10000',
+    command:
+      'large --keys 500000 --rounds 3 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
+    trial: '--keys 10000 --rounds 1',
   },
   watches: { command: 'etcd-watches create replay --seconds 0.5 --rounds 2', trial: '--rounds 1' },
   nats: {
