@@ -2,7 +2,7 @@
 // took effect twice.
 
 import { z } from 'zod';
-import type { KvorumClient } from '../../../src/client/index.js';
+import { KvorumError, type KvorumClient } from '../../../src/client/index.js';
 import { task, TaskError } from '../../../src/kit/index.js';
 import type { Rig } from '../rig.js';
 
@@ -23,6 +23,12 @@ const deadLetterInterval = 5;
 
 const queueOf = (kv: KvorumClient) =>
   task(kv, 'billing/invoices/', { input: z.object({ id: z.string(), failsOnce: z.boolean() }), output: Receipt });
+
+/** Rethrows every error of `send` except the one for a saga that has run its steps. */
+function ignoreEndedSaga(error: unknown): void {
+  const state = KvorumError.is(error, 'CONFLICT') ? error.details.state : undefined;
+  if (state !== 'ending' && state !== 'succeeded' && state !== 'dead') throw error;
+}
 
 export class Invoices {
   private readonly rig: Rig;
@@ -70,8 +76,8 @@ export class Invoices {
       await rig.retry(() => kv.put(`billing/effects/${id}/repair`, '1'));
       await rig.retry(() => handle.retry());
       this.retriedCount++;
-      // A saga that has forgotten its steps waits for the payment again.
-      await rig.retry(() => handle.send('payment', null, { id: 'reminder' }));
+      // A saga that has forgotten its steps waits for the payment again. A correct one may have ended already.
+      await rig.retry(() => handle.send('payment', null, { id: 'reminder' })).catch(ignoreEndedSaga);
       return awaitReceipt();
     });
     const { code, release } = receipt;
@@ -86,8 +92,13 @@ export class Invoices {
     return receipt;
   }
 
+  /** The saga cannot end before the first attempt. It can end before a retry, if an earlier attempt was applied. */
   private async pay(id: string): Promise<void> {
-    await this.rig.retry(() => this.queue.handle(id).send('payment', null, { id: 'payment' }));
+    let attemptCount = 0;
+    await this.rig.retry(async () => {
+      const sent = this.queue.handle(id).send('payment', null, { id: 'payment' });
+      await (++attemptCount === 1 ? sent : sent.catch(ignoreEndedSaga));
+    });
   }
 
   private async start(failsOnce: boolean): Promise<string> {
