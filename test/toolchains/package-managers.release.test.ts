@@ -82,7 +82,11 @@ beforeAll(async () => {
 
   // Yarn 4 does not accept file URLs, so git serves the repository on loopback.
   const served = temporaryDirectory();
-  await output('git', 'clone', '--quiet', '--bare', repository, join(served, 'kvorum.git'));
+  const clone = join(served, 'kvorum.git');
+  await output('git', 'clone', '--quiet', '--bare', repository, clone);
+  // Yarn 1 finds only commits that a branch or a tag contains, and the checkout may have a detached HEAD.
+  await output('git', '--git-dir', clone, 'update-ref', 'refs/heads/main', 'HEAD');
+  await output('git', '--git-dir', clone, 'symbolic-ref', 'HEAD', 'refs/heads/main');
   const [port] = await freePorts(1);
   const flags = ['--verbose', '--export-all', '--listen=127.0.0.1', `--port=${port}`, `--base-path=${served}`];
   await untilPrints(startProgram(join(await output('git', '--exec-path'), 'git-daemon'), flags), /Ready/);
