@@ -64,7 +64,7 @@ export default defineConfig({
   plugins: [fastExports],
   test: {
     ...common,
-    experimental: { fsModuleCache: true },
+    fsModuleCache: true,
     sequence: { sequencer: LongestFirst },
     projects: [
       tier('quick', {

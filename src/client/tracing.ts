@@ -22,7 +22,7 @@ export interface RequestTrace {
   readonly error?: KvorumError;
 }
 
-const channel = tracingChannel<unknown, RequestTrace>('kvorum.request');
+const channel = tracingChannel<RequestTrace, RequestTrace>('kvorum.request');
 const { start, end, asyncStart, asyncEnd, error: failure } = channel;
 
 /** Whether any event has a subscriber. Not every runtime has `hasSubscribers` on the tracing channel itself. */

@@ -1,7 +1,7 @@
 // Compares compiled permissions with a naive model that tests each key against each grant, while roles and users
 // change.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { AccessChange, Grant } from '../../src/kv/access/model.js';
 import { findMissingRight } from '../../src/server/access/denials.js';

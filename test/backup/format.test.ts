@@ -2,7 +2,7 @@
 // rejected.
 
 import { brotliCompressSync, constants } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupCompressor } from '../../src/backup/compressor.js';

@@ -1,6 +1,6 @@
 // Generates and decodes backups for tests.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BackupDecoder, type BackupPart } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
 import type { BackupHeader } from '../../src/backup/header.js';

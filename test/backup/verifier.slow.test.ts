@@ -3,7 +3,7 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { BackupVerifier, type VerifierOptions } from '../../src/backup/verifier.js';
 import { hashSavedVersion } from '../../src/kv/backup/integrity.js';

@@ -1,6 +1,6 @@
 // The checksum for runtimes without `zlib.crc32` equals zlib's, and no module bypasses it.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readdirSync, readFileSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
 // Errors in JSON that people edit are reported with their position.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseJsonStrictly } from '../../src/base/json.js';
 

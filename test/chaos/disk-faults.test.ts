@@ -1,7 +1,7 @@
 // Sync notes and the disk faults based on them, on real files in a temporary directory. A torn tail never
 // touches a synced byte, corruption touches only synced bytes, and a full disk rejects only new files.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

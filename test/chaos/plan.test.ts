@@ -1,6 +1,6 @@
 // A fault plan is determined by its seed, and the link rule of a network fault by the fault's own seed.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { planNetworkFault, type NetworkFault } from '../../src/chaos/faults/network-faults.js';

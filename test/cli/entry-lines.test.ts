@@ -1,7 +1,7 @@
 // Tests export lines: every key and value round-trips, and errors in an edited line give the column.
 
 import { PassThrough } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { LineError, parseEntryLine } from '../../src/cli/import/entry-lines.js';
 import { importEntries } from '../../src/cli/backups/import.js';

@@ -1,6 +1,6 @@
 // Tests the escaping of bytes, and that untrusted text cannot control a terminal.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hasJsonFlag, checkArguments } from '../../src/cli/terminal/arguments.js';
 import { normalizeEnvironment } from '../../src/cli/terminal/environment.js';

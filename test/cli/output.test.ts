@@ -1,6 +1,6 @@
 // What commands print: JSON of any bytes, tables that fit, log lines, progress.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { formatLogLine } from '../../src/local/log-lines.js';
 import { alignColumns, entryToJson, fitColumns, formatBytes } from '../../src/cli/terminal/output.js';

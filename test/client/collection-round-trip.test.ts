@@ -1,7 +1,7 @@
 // A value in a collection reads back as it was written, or the put is refused: for every codec and schema.
 
 import { type } from 'arktype';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as v from 'valibot';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { z } from 'zod';

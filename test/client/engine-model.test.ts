@@ -2,7 +2,7 @@
 // write is applied exactly once, and one with the outcome `none` or a conflict never is. Runs are seeded, and
 // a failure names its seed.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { iterations } from '../iterations.js';

@@ -1,7 +1,7 @@
 // The client quickly finds a reachable leader after any history of dead or hung nodes, silently dropped
 // connections, late notices and rejections by deposed leaders.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { iterations } from '../iterations.js';

@@ -2,7 +2,7 @@
 // property: whatever the sizes, the delays and the reader's pace, what comes is in order and complete, and
 // neither side ever holds more than the window and the rest of one frame.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import type { KvorumError } from '../../src/base/errors.js';

@@ -1,6 +1,6 @@
 // What the console's editor shows for a value, what it saves, and when it warns.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { diffValues } from '../../src/console/text/diff.js';
 import { findJsonError, fromEditable, toEditable } from '../../src/console/text/editable.js';

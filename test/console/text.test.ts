@@ -1,6 +1,6 @@
 // The console's pure functions: what it shows for any bytes can be typed back, and diffs are correct and bounded.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import * as bytes from '../../src/console/text/bytes.js';
 import { diffLines } from '../../src/console/text/diff.js';

@@ -1,6 +1,6 @@
 // HPACK: the examples of RFC 7541, Appendix C, and each decoding error that the RFC requires.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeHeaderBlock, HpackDecoder } from '../../src/http2/hpack.js';
 import { decodeHuffman, huffmanCodeLengths } from '../../src/http2/huffman.js';

@@ -1,7 +1,7 @@
 // Generators for the state machine's property tests: random commands over a few keys and sessions,
 // interleaved with flushes, garbage collection, reads and crashes.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';
 import { sessionId } from './helpers.js';

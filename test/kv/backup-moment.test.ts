@@ -1,7 +1,7 @@
 // Restores to a past moment: the store equals the original at that revision, a time never includes a later write, and
 // the new revisions exceed all earlier ones.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BackupVerifier } from '../../src/backup/verifier.js';
 import { assertDefined } from '../../src/base/assert.js';

@@ -1,7 +1,7 @@
 // Backup and restore of a store. The restored store has the same keys and history, at least 2^32 revisions
 // later, without sessions, leases or leased keys.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import type { KeyRecord } from '../../src/kv/commands.js';

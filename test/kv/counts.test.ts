@@ -1,6 +1,6 @@
 // Counts and the count cache: exact results, few store reads, and bounded memory.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { ClientOperation, TransactionStep } from '../../src/kv/commands.js';
 import { CountCache } from '../../src/kv/counts/count-cache.js';

@@ -1,6 +1,6 @@
 // The records of the lease table: keys and pages of renewed deadlines, regardless of when flushes happen.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ByteString } from '../../src/base/bytes.js';
 import { kvLimits } from '../../src/kv/commands.js';

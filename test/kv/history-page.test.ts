@@ -1,6 +1,6 @@
 // Pages of history that are read with inexact keys, against the records that the store holds.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { readHistoryPage } from '../../src/kv/reading/history-page.js';
 import { subRevisionMax, versionKey, type HistoryPosition } from '../../src/kv/records/schema.js';

@@ -1,7 +1,7 @@
 // The fast paths of ranges: heads from the key cache, synchronous reads of small values, and the skipping
 // of deleted keys. They need more keys than the state machine's property test has.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import type { ClientOperation, KeyRecord } from '../../src/kv/commands.js';

@@ -1,6 +1,6 @@
 // The rules of format level 12: the eviction of empty TTL leases, and the rights that revoking a TTL lease needs.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { IndexedHeap } from '../../src/base/indexed-heap.js';
 import type { ClientOperation, Command } from '../../src/kv/commands.js';

@@ -1,7 +1,7 @@
 // A simple reference model of transactions on a copy of all records, and a generator of random transactions.
 // It shares no code with the state machine.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type {
   Compare,
   KeyRecord,

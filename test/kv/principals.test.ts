@@ -1,7 +1,7 @@
 // Ownership of sessions and leases. A non-owner's commands leave no trace and reveal nothing, and all
 // replicas agree, however they got their records.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Hash64 } from '../../src/base/hash.js';
 import { kvLimits, type ClientOperation, type Command, type CommandResult } from '../../src/kv/commands.js';

@@ -1,7 +1,7 @@
 // `raiseRevision` against a model: revisions skip forward and nothing else changes. The gap in history
 // survives flushes, restarts, garbage collection, snapshots and backups without being taken for corruption.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { kvLimits, type ClientOperation } from '../../src/kv/commands.js';
 import { currentFormatSupport } from '../../src/kv/format-level.js';

@@ -1,6 +1,6 @@
 // Exactly-once writes: how a session handles repeated, late, early and forged sequences, and when it expires.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { kvLimits, type Command } from '../../src/kv/commands.js';
 import { Hash64 } from '../../src/base/hash.js';

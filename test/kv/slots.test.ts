@@ -1,6 +1,6 @@
 // Session slots: how they are assigned, and that a command is never attributed to another session.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import { Hash64 } from '../../src/base/hash.js';

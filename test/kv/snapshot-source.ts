@@ -1,7 +1,7 @@
 // Helpers for snapshot tests: source stores built from random entries by a real state machine, with flushes
 // where the test chooses, and a step-by-step transfer from a view into a staging store.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';

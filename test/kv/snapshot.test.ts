@@ -1,7 +1,7 @@
 // Snapshots compared with their source stores. The receiver ends with identical records regardless of chunk
 // sizes, senders and interruptions, and rejects records that do not belong.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';

@@ -1,7 +1,7 @@
 // The state machine against its reference model, with random entries, flushes that start and complete at
 // random times, overlapping reads, and crashes that replay the log from the last durable flush.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';

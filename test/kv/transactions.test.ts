@@ -1,7 +1,7 @@
 // Transactions: step results, limits, and atomic visibility of large ones that span several ticks. The state
 // machine's property test compares them with the model under flushes and crashes.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   kvLimits,

@@ -18,7 +18,7 @@ export function createPatchedConfig(patchedFiles: Iterable<readonly [string, str
         enforce: 'pre',
         load: (path) => texts.get(path),
         // The module cache is keyed by the text on disk, so patched files must bypass it.
-        configureVitest: ({ experimental_defineCacheKeyGenerator: defineCacheKey }) =>
+        configureVitest: ({ defineCacheKeyGenerator: defineCacheKey }) =>
           defineCacheKey(({ id: path }) => (texts.has(path) ? false : undefined)),
       },
     ],
@@ -28,7 +28,7 @@ export function createPatchedConfig(patchedFiles: Iterable<readonly [string, str
       include: ['test/**/*.test.ts'],
       // Some mutants are killed by a wait that times out. The unmutated test must pass within the same limit.
       env: { KVORUM_TEST_FULL: '1', KVORUM_TEST_WAIT_MS: process.env['KVORUM_TEST_WAIT_MS'] ?? '30000' },
-      experimental: { fsModuleCache: true },
+      fsModuleCache: true,
     },
   });
 }

@@ -1,6 +1,6 @@
 // Compares the log with a naive model: an array that keeps every entry and uses linear scans.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import { Log } from '../../src/raft/log.js';

@@ -1,7 +1,7 @@
 // A leader's progress for one follower: the three modes, the in-flight limits, and convergence despite lost,
 // duplicated and reordered messages.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { OutstandingBatches } from '../../src/raft/byte-window.js';
 import { Progress } from '../../src/raft/progress.js';

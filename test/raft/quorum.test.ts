@@ -1,7 +1,7 @@
 // Majorities against the definition: a quorum is any set with more than half of the voters, of each
 // configuration.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isMember, isVoter, listPeers, quorumValue, voteResult } from '../../src/raft/quorum.js';
 import type { Configuration, NodeId } from '../../src/raft/types.js';

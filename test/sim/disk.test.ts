@@ -2,7 +2,7 @@
 // unsynced data may be lost, torn or kept, and directory entries need their own sync.
 
 import { describe, expect, it } from 'vitest';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Disk, DiskFile } from '../../src/base/env.js';
 import { KvorumError } from '../../src/base/errors.js';
 import { Scheduler } from '../../src/sim/world/scheduler.js';

@@ -1,7 +1,7 @@
 // Tests the history file format: histories survive a round trip, and invalid lines are rejected with their
 // number.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KvorumError } from '../../src/base/errors.js';

@@ -1,6 +1,6 @@
 // Tests plan files: plans survive a round trip, and errors are rejected with their path.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { faultKinds } from '../../src/sim/plan/fault-rules.js';
 import { readPlan, writePlan } from '../../src/sim/plan/file.js';

@@ -1,7 +1,7 @@
 // The order of events, the processes they belong to, and the hash that tells two runs apart.
 
 import { describe, expect, it } from 'vitest';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Scheduler } from '../../src/sim/world/scheduler.js';
 import { hashFraction, hashUint32, deriveStreamId } from '../../src/sim/world/hash-rng.js';
 import { VirtualProcess } from '../../src/sim/world/machine/process.js';

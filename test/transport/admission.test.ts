@@ -1,6 +1,6 @@
 // Admission control: the decision logic alone, against a simple model, and with real sockets.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { RemoteOrigin, ConnectionSlotUsage } from '../../src/base/env.js';
 import { Admission, toOrigin, type AdmissionLimits } from '../../src/transport/admission.js';

@@ -2,7 +2,7 @@
 // edges at which msgpack changes its encoding.
 
 import { termMax } from '../../src/base/term-limit.js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
 import { kvLimits, type ClientOperation, type Command, type KeyRecord } from '../../src/kv/commands.js';
 import type { Message } from '../../src/raft/messages.js';

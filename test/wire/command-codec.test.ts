@@ -1,6 +1,6 @@
 // The encoding of commands, which is persistent and is validated on entry to the cluster.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import { KvorumError } from '../../src/base/errors.js';

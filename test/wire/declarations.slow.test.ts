@@ -1,7 +1,7 @@
 // Every declared frame round-trips, and hand-written codecs and fast paths match their declarations in both
 // bytes and errors.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeServerFrames, encodeServerFrames } from '../../src/wire/clients/response-codec.js';
 import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';

@@ -1,7 +1,7 @@
 // Validation of an entry before it is appended: it accepts every valid command, rejects what this software
 // cannot decode, and allocates no object per command.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Command } from '../../src/kv/commands.js';
 import { formatLevels, currentFormatSupport, type FormatSupport } from '../../src/kv/format-level.js';

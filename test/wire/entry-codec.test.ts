@@ -1,6 +1,6 @@
 // Entry payloads are persistent, so their encoding is fixed, and corruption is never decoded as content.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AssertionError } from '../../src/base/assert.js';
 import { kvLimits, type Command } from '../../src/kv/commands.js';

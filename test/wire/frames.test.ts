@@ -1,7 +1,7 @@
 // Frames of all three protocols: what is packed is what arrives, and messages keep to the limits of
 // receivers.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import type { ClientCommand, KeyRecord } from '../../src/kv/commands.js';
 import { kvLimits } from '../../src/kv/commands.js';

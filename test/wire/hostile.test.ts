@@ -2,7 +2,7 @@
 // It never throws another error.
 
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeClientFrames, encodeClientFrames } from '../../src/wire/clients/request-codec.js';
 import { packValue, unpackArray } from '../../src/wire/codec.js';

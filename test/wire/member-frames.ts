@@ -1,6 +1,6 @@
 // Arbitraries for the membership frames.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 interface Parts {
   readonly uint: fc.Arbitrary<number>;

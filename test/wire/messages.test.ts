@@ -1,6 +1,6 @@
 // For values of all sizes, the fast-path writer produces the same messages as msgpackr.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { serverFrames, type ServerFrame } from '../../src/wire/clients/responses.js';
 import { packMessage } from '../../src/wire/codec.js';

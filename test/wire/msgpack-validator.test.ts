@@ -1,6 +1,6 @@
 // The msgpack validator: what it accepts, what it rejects, and at which offset.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { wireLimits } from '../../src/wire/limits.js';
 import { validateMsgpack } from '../../src/wire/msgpack-validator.js';

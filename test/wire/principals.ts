@@ -1,6 +1,6 @@
 // Arbitraries for session headers, which name a session by id or by slot.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { toByteString } from '../../src/base/bytes.js';
 import type { SessionHeader } from '../../src/kv/commands.js';
 

@@ -1,6 +1,6 @@
 // Snapshot frames: the limits that receivers enforce, and what a chunk's hash covers.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { kvLimits } from '../../src/kv/commands.js';
 import type { StoreRecord } from '../../src/kv/store.js';

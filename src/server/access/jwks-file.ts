@@ -1,7 +1,7 @@
 // Reads the public keys of a JWT issuer from a JWKS file (RFC 7517), and reads them again when the file changes.
 // An unusable file changes nothing.
 
-import { createPublicKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject, type webcrypto } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
 import type { EventReporter } from '../../base/env.js';
@@ -116,7 +116,7 @@ function toSigningKey(jwk: Jwk): SigningKey | undefined {
   const operations = jwk['key_ops'];
   if ((jwk.use ?? 'sig') !== 'sig' || (Array.isArray(operations) && !operations.includes('verify'))) return undefined;
   try {
-    const key = createPublicKey({ key: jwk, format: 'jwk' });
+    const key = createPublicKey({ key: jwk as webcrypto.JsonWebKey, format: 'jwk' });
     if (findKeyWeakness(key) !== undefined) return undefined;
     return { id: jwk.kid, algorithm: jwk.alg, key, fingerprint: computeKeyFingerprint(key) };
   } catch {

@@ -1,6 +1,6 @@
 // Adding an index does not change how a collection's writes behave: their results, order, waits and refusals.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Kvorum, type Lock } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';

@@ -1,7 +1,7 @@
 // Runs concurrent writers, repairs, TTLs and faults against indexes. The model is the history of the records: it shows
 // which records each query must and may return, and whether a write has created a duplicate.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../../src/sim/index.js';

@@ -1,6 +1,6 @@
 // Index keys sort like their parts, and keep their stored form.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeParts } from '../../../src/client/collections/indexes/tuple.js';
 import { iterations } from '../../iterations.js';

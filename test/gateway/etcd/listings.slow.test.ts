@@ -1,6 +1,6 @@
 // Repeated listings through the etcd API, which use the node's caches, against gets of single keys.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { KeyCache } from '../../../src/kv/key-cache.js';
 import { testCluster } from '../../../src/sim/testing/test-cluster.js';

@@ -1,6 +1,6 @@
 // The fast encoders of responses and of key-values against the general protobuf encoder.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { toByteString, toHex } from '../../../src/base/bytes.js';
 import { encodeMessage } from '../../../src/gateway/etcd/proto/binary.js';

@@ -1,6 +1,6 @@
 // Invalid and hostile requests get an error that names the cause, and change nothing.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { errorCodes, KvorumError, type ErrorCode } from '../../../src/base/errors.js';
 import { parseJsonStrictly } from '../../../src/base/json.js';

@@ -1,6 +1,6 @@
 // The piecewise JSON writer produces the same text as `JSON.stringify`, without large strings.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { EventEncoder } from '../../../src/gateway/http/event-stream.js';
 import { toJsonText, writeJson, writeJsonBytes } from '../../../src/gateway/http/json-writer.js';

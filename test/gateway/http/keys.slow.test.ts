@@ -1,6 +1,6 @@
 // Keys, ranges, history and transactions over HTTP.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { KeyTtl } from '../../../src/client/index.js';
 import { iterations } from '../../iterations.js';

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { gibibyte, mebibyte } from '../../../src/base/settings.js';
 import { resolveStartConfig } from '../../../src/cli/commands/start/config.js';

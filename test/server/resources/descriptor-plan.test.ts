@@ -1,6 +1,6 @@
 // How a node divides its file descriptors, at every process limit.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { planDescriptors, type DescriptorPlan } from '../../../src/server/resources/descriptor-plan.js';
 import { readOpenFileLimit, parseSoftLimit } from '../../../src/server/resources/open-files.js';

@@ -1,6 +1,6 @@
 // When and where the log is truncated: the entry and byte limits, what delays truncation, and for how long.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PeerProgress } from '../../../src/raft/raft.js';
 import { LogRetention, type LogRetentionContext } from '../../../src/server/resources/log-retention.js';

@@ -1,6 +1,6 @@
 // The store quota: what is measured, which writes a leader rejects, and when the alarm clears.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { ClientCommand, ClientOperation, Compare, TransactionOperation } from '../../../src/kv/commands.js';

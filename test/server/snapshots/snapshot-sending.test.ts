@@ -2,7 +2,7 @@
 // continuous writes and corrupt chunks. The staged store always equals the state of some replica, and data
 // that is durable at the receiver is not resent.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { assertDefined } from '../../../src/base/assert.js';
 import { appliedKey, decodeApplied, encodeApplied, parseHistoryKey } from '../../../src/kv/records/schema.js';

@@ -1,7 +1,7 @@
 // The watch hub: under any order of writes, compactions and reads, each watch receives exactly its changes
 // from the log.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Prng } from '../../../src/base/prng.js';
 import type { KeySpan } from '../../../src/kv/commands.js';

@@ -1,7 +1,7 @@
 // Runs one scenario of the model-based test. After its actions, every task must end or show a true cause. An operator who
 // acts only on what is shown must then be able to end all of them, and the effects of each must match its outcome.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { diagnose, type Statuses } from './diagnosis.js';
 import { standingRuns, stepsOf, type ModelTask } from './model.js';
 import { Operator } from './operator.js';

@@ -1,7 +1,7 @@
 // The scenarios of the model-based test of tasks, and their fast-check generators. A task's input is a small program that
 // uses the kit's features, and a scenario is a list of what operators, deployments and the network do meanwhile.
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export const queuePrefixes = ['a/', 'b/'] as const;
 export type QueuePrefix = (typeof queuePrefixes)[number];
