@@ -2,7 +2,6 @@
 
 import type { Edit } from '../mutants/mutant.js';
 import { scanMutants } from '../mutants/scans.js';
-import { taskDeploymentMutants } from '../mutants/task-deployments.js';
 
 /** The lifetime is not a setting. */
 export function loginTtlEdit(ttlMs: number): Edit {
@@ -10,7 +9,7 @@ export function loginTtlEdit(ttlMs: number): Edit {
 }
 
 function editsOf(...ids: readonly string[]): Edit[] {
-  return [...scanMutants, ...taskDeploymentMutants].flatMap(({ id, edits }) => (ids.includes(id) ? edits : []));
+  return scanMutants.flatMap(({ id, edits }) => (ids.includes(id) ? edits : []));
 }
 
 /** Makes every count scan its range, as in 0.2.0. */
@@ -23,5 +22,11 @@ const withoutCountCache: Edit = {
 export const editsByMutant: Readonly<Record<string, readonly Edit[]>> = {
   'count-leak': [...editsOf('SCAN1', 'SCAN2'), withoutCountCache],
   'login-expiry': [{ file: 'server/access/logins.ts', find: 'login.frame.isSliding === true &&', replace: 'false &&' }],
-  'repeated-step': editsOf('TD1'),
+  'repeated-step': [
+    {
+      file: 'kit/task/attempt/claim.ts',
+      find: "const isKept = steps.some(({ state }) => state !== 'undone');",
+      replace: 'const isKept = false;',
+    },
+  ],
 };

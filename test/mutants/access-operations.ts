@@ -10,9 +10,6 @@ const tests = {
   rate: ['user-limits', 'requests over the rate are refused, and other users are not affected'],
   bytes: ['user-limits', 'a write over the byte rate delays later writes, but no reads and no keep-alives'],
   streams: ['user-limits', 'a stream over the limit is refused until another one closes'],
-  stalled: ['audit', 'a stalled output loses refusals before access changes, and the loss is counted'],
-  etcd: ['user-limits', 'an etcd connection counts once for its user until it closes, and a JSON call while it runs'],
-  address: ['gateway', 'decisions about HTTP and etcd requests name the address of their client'],
   lease: ['audit', "the refusal to use another user's lease is recorded at every level"],
 } as const;
 
@@ -37,21 +34,6 @@ const rows: readonly Row[] = [
   ['requests are not charged', 'rate', limits, 'buckets.availableRequests--;', ''],
   ['keep-alives are limited', 'bytes', limits, "kind === 'keepLeases' || ", ''],
   ['a closed stream keeps its slot', 'streams', 'server/access/guarded-streams.ts', 'this.freeSlot();', ''],
-  [
-    'refusals displace access changes from the audit log',
-    'stalled',
-    'server/observability/audit-log.ts',
-    'usesReserve ? pinoLevels.error : level',
-    'level',
-  ],
-  [
-    'etcd connections are not counted',
-    'etcd',
-    'gateway/etcd/dispatcher.ts',
-    "name !== 'Lease.LeaseKeepAlive'",
-    'false',
-  ],
-  ['clients at different addresses share an address', 'address', 'gateway/context.ts', "${address ?? ''}", ''],
   ['a refused lease is not audited', 'lease', 'server/access/gate.ts', " && result.code !== 'DENIED'", ''],
 ];
 

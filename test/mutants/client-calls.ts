@@ -1,14 +1,10 @@
-// Mutants of the client's promises about a call: its outcome, the atomicity of `transact`, TTLs and limits.
+// Mutants of the client's promises about a call: its outcome and its limits.
 
 import type { Mutant } from './mutant.js';
 
 const verdict = 'client/engine/retry-policy.ts';
 const engine = 'client/engine/engine.ts';
-const attempt = 'client/transactions/attempt.ts';
-const shared = 'client/leases/shared-leases.ts';
 const outcomes = 'test/client/outcomes.test.ts';
-const atomicity = 'test/client/transact-atomicity.test.ts';
-const ttlKeys = 'test/client/ttl-keys.slow.test.ts';
 
 export const clientCallMutants: readonly Mutant[] = [
   {
@@ -51,45 +47,6 @@ export const clientCallMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'CC4',
-    name: 'transact commits while a read of its function is pending',
-    test: { file: atomicity, name: 'commits nothing while a read is pending' },
-    edits: [{ file: attempt, find: "this.isReading ? 'unawaited' : 'returned'", replace: "'returned'" }],
-  },
-  {
-    id: 'CC5',
-    name: 'transact commits before the promise callbacks of its function have run',
-    test: { file: atomicity, name: 'commits nothing while a write is a few promise callbacks away' },
-    edits: [{ file: attempt, find: '    await nextTick(this.context.engine);\n', replace: '' }],
-  },
-  {
-    id: 'CC6',
-    name: 'transact relies on a timer to notice its deadline',
-    test: {
-      file: atomicity,
-      name: 'a function that blocks the event loop beyond the deadline commits nothing',
-    },
-    edits: [{ file: attempt, find: 'if (leftMs <= 0) waitScope.stop(this.context.timeoutError());', replace: '' }],
-  },
-  {
-    id: 'CC7',
-    name: 'transact reports the outcome none for a commit that is in flight',
-    test: { file: atomicity, name: 'during the commit has the outcome unknown' },
-    edits: [
-      {
-        file: 'client/transactions/transact.ts',
-        find: 'await attempt.commit()',
-        replace: 'await this.waitScope.race(attempt.commit())',
-      },
-    ],
-  },
-  {
-    id: 'CC8',
-    name: 'a key gets a shared lease that ends before its TTL',
-    test: { file: ttlKeys, name: 'keys with the longest TTL renew their lease' },
-    edits: [{ file: shared, find: 'if (lease.ttlMs - elapsedMs >= ttlMs) return lease;', replace: 'return lease;' }],
-  },
-  {
     id: 'CC9',
     name: 'keys count once below the format level that introduced it',
     test: {
@@ -101,21 +58,6 @@ export const clientCallMutants: readonly Mutant[] = [
         file: 'kv/operations/transactions/transaction.ts',
         find: 'new TransactionKeyCounter(isDistinct)',
         replace: 'new TransactionKeyCounter(true)',
-      },
-    ],
-  },
-  {
-    id: 'CC10',
-    name: 'transact reports an outage after a conflict as CONFLICT',
-    test: {
-      file: 'test/client/transact-contention.slow.test.ts',
-      name: 'after a conflict is not reported as a conflict',
-    },
-    edits: [
-      {
-        file: 'client/transactions/transact.ts',
-        find: '!this.#isContended(error)',
-        replace: 'this.#lastConflict === undefined',
       },
     ],
   },

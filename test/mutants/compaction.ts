@@ -131,12 +131,6 @@ export const compactionMutants: readonly Mutant[] = [
       },
     ],
   },
-  {
-    id: 'K10',
-    name: 'removal keeps pausing although it falls behind the writes',
-    test: paceTest,
-    edits: [{ file: 'server/replica/store-writer.ts', find: ' || stateMachine.gc.hasBacklog', replace: '' }],
-  },
   mutant(
     'K12',
     'a view is captured between the batches of one slice',

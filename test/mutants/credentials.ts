@@ -4,14 +4,6 @@ import type { Mutant } from './mutant.js';
 
 export const credentialMutants: readonly Mutant[] = [
   {
-    id: 'CR1',
-    name: 'a common name identifies a node',
-    test: { file: 'test/certificates/common-names.test.ts', name: 'a common name never identifies a node' },
-    edits: [
-      { file: 'certificates/verify.ts', find: "identity?.kind === 'user' ? identity : undefined", replace: 'identity' },
-    ],
-  },
-  {
     id: 'CR2',
     name: 'a login outlives its JWT by the clock tolerance',
     test: {
@@ -34,12 +26,6 @@ export const credentialMutants: readonly Mutant[] = [
       name: 'a new key works at once, and removing a key ends its logins',
     },
     edits: [{ file: 'server/api/caller.ts', find: ' || !jwt.isKeyTrusted()', replace: '' }],
-  },
-  {
-    id: 'CR4',
-    name: 'the etcd API ignores a bad JWT while access control is off',
-    test: { file: 'test/access/jwt.e2e.test.ts', name: 'a bad JWT is audited and never becomes another identity' },
-    edits: [{ file: 'gateway/etcd/auth/caller.ts', find: " && error.details['isJwt'] !== true", replace: '' }],
   },
   {
     id: 'CR5',

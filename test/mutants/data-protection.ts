@@ -15,26 +15,10 @@ const marked = ofSalvage('a salvaged backup cannot pass for a complete one');
 
 export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
-    'DP1',
-    'the quota rejects deletes',
-    [
-      'server/resources/store-quota.ts',
-      '!operationRules[operation.kind].growsStore(operation))\n      return undefined;',
-      "false) return undefined;\n    if (operation.kind === 'delete') return this.noSpaceError('');",
-    ],
-    levels,
-  ),
-  mutant(
     'DP2',
     'a delete frees no quota',
     ['kv/write-txn.ts', 'this.growthBytes -= entryDataBytes(key, existing.valueBytes);', ''],
     levels,
-  ),
-  mutant(
-    'DP3',
-    'the quota rejects the retry of an applied write',
-    ['server/api/request-service.ts', 'context.stateMachine.hasResult(command.session)', 'false'],
-    ofQuota('a retry of the applied write that reached the quota is not rejected'),
   ),
   mutant(
     'DP4',

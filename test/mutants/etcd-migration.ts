@@ -1,4 +1,4 @@
-// Mutants of what clients that move from etcd rely on: large deletes, snapshots, watches and service names.
+// Mutants of the limit of bulk deletes in old log entries.
 
 import { findTestFile } from '../tiers.js';
 import type { Mutant } from './mutant.js';
@@ -13,30 +13,6 @@ const rows: readonly Row[] = [
     'formatLevel >= 0',
     'kv/bulk-delete',
     'entries before the upgrade keep the old limit when the log is replayed',
-  ],
-  [
-    'a page on a rebound name can try passwords',
-    'gateway/http/api.ts',
-    "isLogin ? headers['origin'] === undefined :",
-    'isLogin ||',
-    'access/http',
-    'a service name in Host is accepted only with a valid token, or for a login that no page sends',
-  ],
-  [
-    'a watch at the compacted revision has prev_kv there',
-    'gateway/etcd/watch/watcher.ts',
-    'groupEvents(visible)',
-    'groupEvents(frames)',
-    'gateway/etcd/watch',
-    'only the events of the compacted revision lack prev_kv',
-  ],
-  [
-    'a cancelled snapshot keeps its backup open',
-    'gateway/backups.ts',
-    'if (caller.streamHandlers.delete(requestId))',
-    'if (!caller.streamHandlers.delete(requestId))',
-    'gateway/etcd/maintenance',
-    'a snapshot waits for its reader, and a cancelled one frees its slot',
   ],
 ];
 

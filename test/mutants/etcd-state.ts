@@ -1,9 +1,8 @@
-// Mutants of the state machine's support for the etcd API, and of that API's locks and authentication.
+// Mutants of the state machine's support for the etcd API, and of that API's authentication.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
 const level = (name: string): KillingTest => ({ file: 'test/kv/etcd-level.test.ts', name });
-const concurrency = (name: string): KillingTest => ({ file: 'test/gateway/etcd/concurrency.test.ts', name });
 const auth = (name: string): KillingTest => ({ file: 'test/gateway/etcd/auth.slow.test.ts', name });
 
 export const etcdStateMutants: readonly Mutant[] = [
@@ -94,54 +93,6 @@ export const etcdStateMutants: readonly Mutant[] = [
     ),
     edits: [
       { file: 'kv/operations/transactions/plan.ts', find: 'this.writeRejection ??= this.readRejection;', replace: '' },
-    ],
-  },
-  {
-    id: 'ES10',
-    name: 'a count takes the stored keys of a newer revision for those of its own',
-    test: level('a count over several slices is exact while keys change and are flushed'),
-    edits: [
-      {
-        file: 'kv/reading/count.ts',
-        find: 'currentCount - this.cache.journal.keyCountChangeSince(this.revision, part)',
-        replace: 'currentCount',
-      },
-    ],
-  },
-  {
-    id: 'ES11',
-    name: 'an etcd lock is granted without looking at older keys',
-    test: concurrency('a native lock and an etcd lock of the same name exclude each other'),
-    edits: [
-      {
-        file: 'gateway/etcd/concurrency/queue.ts',
-        find: 'if (predecessor === undefined) return',
-        replace: 'if (predecessor === undefined || revision > 0) return',
-      },
-    ],
-  },
-  {
-    id: 'ES12',
-    name: 'a cancelled lock call deletes the key that its retry waits with',
-    test: concurrency('a cancelled call leaves the queue, unless a retry through another node has taken over its key'),
-    edits: [
-      {
-        file: 'gateway/etcd/concurrency/queue.ts',
-        find: "key, condition: { kind: 'modRevision', revision } }",
-        replace: 'key }',
-      },
-    ],
-  },
-  {
-    id: 'ES13',
-    name: 'a waiter does not notice that its own key is gone',
-    test: concurrency('a waiter whose lease has ended is not granted the lock, and its successor waits for the holder'),
-    edits: [
-      {
-        file: 'gateway/etcd/concurrency/queue.ts',
-        find: '[singleKeySpan(predecessor.key), singleKeySpan(key)]',
-        replace: '[singleKeySpan(predecessor.key)]',
-      },
     ],
   },
   {

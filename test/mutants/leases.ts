@@ -7,26 +7,8 @@ const executor = 'kv/execute.ts';
 const table = 'kv/tables/leases.ts';
 const pages = 'kv/tables/deadline-pages.ts';
 const clusterClock = 'server/replica/cluster-clock.ts';
-const keeper = 'client/leases/renewer.ts';
-const line = 'client/recipes/wait-queue.ts';
-const openLease = 'client/leases/open-lease.ts';
 
 export const leaseMutants: readonly Mutant[] = [
-  {
-    id: 'Q4',
-    name: 'a lease is extended from the time of the reply',
-    test: {
-      file: 'test/client/leases.slow.test.ts',
-      name: 'counts its TTL from when the renewal was sent, however late the response is',
-    },
-    edits: [
-      {
-        file: keeper,
-        find: 'for (const lease of alive) lease.onRenewed(sent);',
-        replace: 'for (const lease of alive) lease.onRenewed(this.#engine.readClocks());',
-      },
-    ],
-  },
   {
     id: 'M33',
     name: 'lease expiry uses the local clock',
@@ -35,63 +17,6 @@ export const leaseMutants: readonly Mutant[] = [
         file: clusterClock,
         find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;',
         replace: 'this.currentMs = Math.max(this.newestLoggedMs, this.clock.nowMs());',
-      },
-    ],
-  },
-  {
-    id: 'M34',
-    name: "an old leader's time counts in a later term",
-    test: {
-      file: 'test/server/replica/cluster-clock.test.ts',
-      name: 'a timestamp that was truncated from the log does not count',
-    },
-    edits: [{ file: clusterClock, find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;', replace: '' }],
-  },
-  {
-    id: 'M34b',
-    name: 'time already included in a timestamp is added again',
-    test: {
-      file: 'test/server/replica/cluster-clock.test.ts',
-      name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
-    },
-    edits: [{ file: clusterClock, find: '    this.leaderActiveMs = 0;\n', replace: '' }],
-  },
-  {
-    id: 'M34c',
-    name: 'time that elapsed before a timestamp arrived is added to it',
-    test: {
-      file: 'test/server/replica/cluster-clock.test.ts',
-      name: 'a new leader adds only the time it heard its predecessor after the newest timestamp',
-    },
-    edits: [
-      {
-        file: clusterClock,
-        find: 'if (!this.isLeading) this.lastAdvancedMs = this.clock.nowMs();',
-        replace: '',
-      },
-    ],
-  },
-  {
-    id: 'M35',
-    name: 'a lock is released by key, regardless of its holder',
-    test: {
-      file: 'test/client/locks.slow.test.ts',
-      name: 'survives the late release of an earlier attempt with the same lease',
-    },
-    edits: [{ file: line, find: 'compare: [{ key, createRevision: token }]', replace: 'compare: []' }],
-  },
-  {
-    id: 'Q1',
-    name: 'the loss of a lease is noticed only when its renewal is due',
-    test: {
-      file: 'test/client/leases.slow.test.ts',
-      name: 'has expired for a paused client as soon as it resumes',
-    },
-    edits: [
-      {
-        file: openLease,
-        find: 'return this.remainingMs > 0;',
-        replace: 'return this.#endError === undefined;',
       },
     ],
   },
@@ -220,53 +145,6 @@ export const leaseMutants: readonly Mutant[] = [
         file: executor,
         find: 'if (guard === undefined) return true;',
         replace: 'if (guard !== null) return true;',
-      },
-    ],
-  },
-  {
-    id: 'G3',
-    name: 'fencing tokens restart after a lock was free',
-    test: {
-      file: 'test/client/fencing.test.ts',
-      name: 'a token is larger than those before, also when the lock was free in between',
-    },
-    edits: [
-      {
-        file: line,
-        find: 'if (isAlone) return { token: revision,',
-        replace: 'if (isAlone) return { token: 1,',
-      },
-    ],
-  },
-  {
-    id: 'G4',
-    name: 'a fencing token belongs to the holder, not to its term',
-    test: {
-      file: 'test/client/fencing.test.ts',
-      name: 'reacquiring a lock gives a new token, and the old one fails as a guard',
-    },
-    edits: [
-      {
-        file: 'client/recipes/open-lock.ts',
-        find: 'this.token = held.token;',
-        replace: 'this.token = (held.lease as { token?: number }).token ??= held.token;',
-      },
-    ],
-  },
-  {
-    id: 'G5',
-    name: 'a guard is checked in a separate step before the write',
-    test: {
-      file: 'test/client/fencing.test.ts',
-      name: 'no guarded write is applied after its lock has ended, however close the two are',
-    },
-    edits: [
-      {
-        file: 'client/client.ts',
-        find: 'if (guard === undefined) return writeResultOrThrow(',
-        replace:
-          'if (guard === undefined || (await this.get(guard.key))?.createRevision === guard.createRevision)' +
-          ' return writeResultOrThrow(',
       },
     ],
   },

@@ -6,7 +6,6 @@ import type { Mutant } from './mutant.js';
 const tests = {
   onlyEtcd: ['access/etcd-logins', 'only an etcd login is extended by use, and it ends an hour after its last use'],
   streams: ['access/etcd-logins', 'extends its login on all nodes, also across a leader change'],
-  waiter: ['access/etcd-logins', 'leaves the queue'],
   extension: ['access/login-state', 'only forward, and survives a restart'],
   level: ['access/login-state', 'sliding logins and their extensions need format level 10'],
   renewal: ['access/login-state', 'a renewal needs write access to all keys that the lease has at that moment'],
@@ -14,7 +13,6 @@ const tests = {
   guesses: ['access/password-checks', 'a remembered password allows no more guesses than the back-off does'],
   tokens: ['access/fairness', 'each write is authorized by its own token'],
   records: ['access/fairness', 'request records cannot be used to store data'],
-  rate: ['access/fairness', 'new watches count towards the rate of requests, and wait for it'],
 } as const;
 
 type Row = readonly [name: string, test: keyof typeof tests, file: string, find: string, replace: string];
@@ -32,7 +30,6 @@ const rows: readonly Row[] = [
     'of this.streamCountsById.keys()',
     'of []',
   ],
-  ['a removed user stays in a lock queue', 'waiter', 'gateway/clean-up.ts', ', gatewayPrincipal]', ']'],
   [
     'any token can be extended',
     'extension',
@@ -73,13 +70,6 @@ const rows: readonly Row[] = [
   ],
   ['a reader may store records', 'records', records, ' && write.size > 0', ''],
   ['a record may be large', 'records', records, ' && value.length <= recordBytesMax', ''],
-  [
-    'watches are free',
-    'rate',
-    'server/api/dispatcher.ts',
-    'this.options.chargeStream?.(caller.principal)',
-    'undefined',
-  ],
 ];
 
 export const loginMutants: readonly Mutant[] = rows.map(([name, test, file, find, replace], at) => ({

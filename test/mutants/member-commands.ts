@@ -90,49 +90,4 @@ export const memberCommandMutants: readonly Mutant[] = [
       { file: 'raft/election.ts', find: 'state.deferCampaignUntilMs ??= ', replace: 'state.deferCampaignUntilMs = ' },
     ],
   },
-  {
-    id: 'MC9',
-    name: 'the name of a replaced member means the old instance',
-    test: {
-      file: 'test/client/member-names.test.ts',
-      name: 'a name means the current instance in every change, within one deadline',
-    },
-    edits: [
-      {
-        file: 'client/members/names.ts',
-        find: 'return findMemberByName(members, name)?.id ?? name;',
-        replace: 'return name;',
-      },
-    ],
-  },
-  {
-    id: 'MC10',
-    name: 'an empty data directory bootstraps a cluster without a cluster file',
-    test: {
-      file: 'test/cli/start-config.test.ts',
-      name: 'an empty data directory bootstraps no cluster without a cluster file',
-    },
-    edits: [
-      {
-        file: 'cli/commands/start/config.ts',
-        find: 'known === undefined && flags.join === undefined',
-        replace: "name === ''",
-      },
-    ],
-  },
-  {
-    id: 'MC11',
-    name: 'a voter that is connected and silent counts as available',
-    test: {
-      file: 'test/sim/status-health.test.ts',
-      name: 'the failures tolerated fall with each voter that is killed or frozen',
-    },
-    edits: [
-      {
-        file: 'server/replica/availability/availability.ts',
-        find: ' && nowMs - progress.lastContactMs <= config.raft.electionTimeoutMsMin',
-        replace: '',
-      },
-    ],
-  },
 ];

@@ -228,30 +228,6 @@ export const memberMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'MB11',
-    name: 'a member that moved unnoticed is heard from but never gets a response',
-    test: {
-      file: 'test/sim/members.slow.test.ts',
-      name: 'a lagging node finds a leader that has moved twice meanwhile',
-    },
-    edits: [
-      {
-        file: 'server/peers/peers.ts',
-        find: 'if (this.isUp(peer)) return this.closeLinkIfUnreachable',
-        replace: "if (peer !== '') return this.closeLinkIfUnreachable",
-      },
-    ],
-  },
-  {
-    id: 'MB13',
-    name: 'messages to a moved member still go to its old address',
-    test: {
-      file: 'test/sim/members.slow.test.ts',
-      name: 'a lagging node finds a leader that has moved twice meanwhile',
-    },
-    edits: [{ file: 'server/peers/dialing.ts', find: 'this.peers.closeOutboundLink(nodeId);', replace: '' }],
-  },
-  {
     id: 'MB12',
     name: 'a corrupt node in a two-voter cluster waits for a majority of voters',
     test: {

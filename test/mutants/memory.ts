@@ -112,13 +112,4 @@ export const memoryMutants: readonly Mutant[] = [
       name: 'a version that was read stays valid when its block is reused',
     },
   },
-  {
-    id: 'C9',
-    name: 'explicitly configured parts may exceed the memory budget',
-    edits: [{ file: 'server/config/memory-budget.ts', find: 'sumBytes > bounds.budgetBytes', replace: 'false' }],
-    test: {
-      file: 'test/server/config/memory-budget.test.ts',
-      name: 'is never exceeded, and is rejected only if the parts cannot fit',
-    },
-  },
 ];

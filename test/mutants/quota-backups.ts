@@ -1,10 +1,9 @@
-// Mutants of the saved size, the quota's reserve and the verification of backups.
+// Mutants of the saved size and the verification of backups.
 
 import type { Mutant } from './mutant.js';
 
 type Row = readonly [name: string, file: string, find: string, replace: string, testFile: string, test: string];
 
-const quota = 'server/resources/store-quota.ts';
 const quotaTests = 'test/server/resources/store-quota.test.ts';
 const verifierTests = 'test/backup/verifier.slow.test.ts';
 const altered = 'a backup with correct checksums is rejected for each kind of missing or altered content';
@@ -51,36 +50,12 @@ const rows: readonly Row[] = [
     'a size that an older release has outdated is measured again',
   ],
   [
-    'freed bytes are credited to concurrent writes',
-    quota,
-    'if (pendingBytes === 0) return undefined;',
-    'return undefined;',
-    quotaTests,
-    'concurrent writes cannot spend the same freed bytes twice',
-  ],
-  [
     'a key that is deleted twice is credited twice',
     'kv/growth.ts',
     'if (this.freedKeys.has(key)) return 0;',
     '',
     quotaTests,
     'writes that do not grow the data are admitted, however large',
-  ],
-  [
-    'a restart renews the reserve',
-    quota,
-    'dataBytes > quotaBytes + reserveBytes(quotaBytes) ? dataBytes : quotaBytes',
-    'dataBytes',
-    quotaTests,
-    'each kind of write fills only its share of the reserve, and a restart adds nothing',
-  ],
-  [
-    'a readable backup is saved under an encrypted name',
-    'cli/backups/keys.ts',
-    'if (file === undefined || !hasAgeExtension(file)) return undefined;',
-    'return undefined;',
-    'test/cli/backup-keys.test.ts',
-    'a name that ends with .age needs a recipient',
   ],
   [
     'a hung directory passes for a node that is catching up',

@@ -38,10 +38,4 @@ export const rangeMutants: readonly Mutant[] = [
     test: inStateMachine('are fetched only once at the head of a queue'),
     edits: [{ file: deletedSpans, find: ' || revision < span.sinceRevision', replace: '' }],
   },
-  {
-    id: 'RANGE8',
-    name: 'a count uses the keys of a page at another revision',
-    test: { file: 'test/kv/counts.test.ts', name: 'uses no page of another revision' },
-    edits: [{ file: 'kv/counts/count-cache.ts', find: 'page?.revision !== revision', replace: 'page === undefined' }],
-  },
 ];

@@ -1,11 +1,9 @@
-// Mutants of disaster recovery: raised revisions, mirror take-over, unfinished restores and the migration.
+// Mutants of disaster recovery: raised revisions, unfinished restores and the migration.
 
 import type { KillingTest, Mutant } from './mutant.js';
 
 const raise = (name: string): KillingTest => ({ file: 'test/kv/raise-revision.test.ts', name });
 const model = raise('raising the revision changes only the revision, also after restarts, snapshots and restores');
-const mirror = (name: string): KillingTest => ({ file: 'test/cli/mirror.slow.test.ts', name });
-const tookOver = mirror('a target that took over from a lost source is never overwritten');
 const guards = (name: string): KillingTest => ({ file: 'test/server/backup/offline-guards.test.ts', name });
 const legacy = (name: string): KillingTest => ({ file: 'test/compat/legacy-reader.e2e.test.ts', name });
 
@@ -39,41 +37,6 @@ export const recoveryMutants: readonly Mutant[] = [
     edits: [{ file: 'kv/format-level.ts', find: 'raiseRevision: 7,', replace: 'raiseRevision: 6,' }],
   },
   {
-    id: 'DR5',
-    name: 'a switch-over raises only to the last mirrored revision',
-    test: mirror('revisions and fencing tokens do not fall at a switch-over'),
-    edits: [
-      { file: 'mirror/raise-revision.ts', find: ' + revisionMarginAfterLoss(lastKnown, Date.now())', replace: '' },
-    ],
-  },
-  {
-    id: 'DR6',
-    name: 'a mirror writes to a target that has taken over',
-    test: tookOver,
-    edits: [
-      {
-        file: 'mirror/mirror.ts',
-        find: "if (found?.phase === 'released') throw targetTookOverError(found);",
-        replace: '',
-      },
-    ],
-  },
-  {
-    id: 'DR7',
-    name: 'a piece of a large revision is recorded as the whole of it',
-    test: {
-      file: 'test/cli/mirror.slow.test.ts',
-      name: 'a revision too large for one transaction is written in pieces, and again after an interruption',
-    },
-    edits: [{ file: 'mirror/mirror.ts', find: 'at === pieces.length - 1 ? after : between', replace: 'after' }],
-  },
-  {
-    id: 'DR8',
-    name: 'a mirror resumes over writes of clients of the target',
-    test: mirror('does not resume over what clients wrote to the target while it was stopped'),
-    edits: [{ file: 'mirror/mirror.ts', find: 'await this.checkNoOtherWrites();', replace: '' }],
-  },
-  {
     id: 'DR9',
     name: 'an interrupted restore leaves a directory that looks new',
     test: guards('a restore whose input ends early leaves a directory that does not start'),
@@ -96,11 +59,5 @@ export const recoveryMutants: readonly Mutant[] = [
     name: 'a migration executes a retry in the log a second time',
     test: legacy('retries and commands of ended sessions in the log write nothing'),
     edits: [{ file: 'legacy/sessions.ts', find: ' || session.executedSequences.has(sequence)', replace: '' }],
-  },
-  {
-    id: 'TKC1',
-    name: 'a takeover does not compact',
-    test: { file: 'test/cli/mirror-positions.slow.test.ts', name: 'refuses every position of the source' },
-    edits: [{ file: 'mirror/takeover-compaction.ts', find: 'await target.compact(revision, options);', replace: '' }],
   },
 ];

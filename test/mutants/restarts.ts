@@ -5,7 +5,6 @@ import { mutant, type Mutant, type TestReference } from './mutant.js';
 const keptLogs = (name: string): TestReference => ['test/storage/leveldb-kept-logs.e2e.test.ts', name];
 const copies = (name: string): TestReference => ['test/server/cluster/address-rule.test.ts', name];
 const successors = (name: string): TestReference => ['test/server/cluster/other-clusters.test.ts', name];
-const repairs = (name: string): TestReference => ['test/server/scrub/pending-repair.test.ts', name];
 
 export const restartMutants: readonly Mutant[] = [
   mutant(
@@ -43,18 +42,6 @@ export const restartMutants: readonly Mutant[] = [
     'an old member forgets the restored cluster',
     ['server/cluster/other-clusters.ts', "    if (relation === 'successor') this.rememberSuccessor(address);\n", ''],
     successors('a later start is refused while the restored cluster is down, unless it has the flag'),
-  ),
-  mutant(
-    'KEEP7',
-    'a restart forgets the finding of a scrub',
-    ['server/scrub/pending-repair.ts', 'this.options.saveFinding(error);', 'this.options.saveFinding(undefined);'],
-    repairs('after a restart, a node with a corrupt store warns and goes on waiting'),
-  ),
-  mutant(
-    'KEEP8',
-    'two corrupt nodes that restart together both stop',
-    ['server/scrub/pending-repair.ts', '    this.postpone(finding);\n', ''],
-    repairs('of two corrupt nodes that restart together, only one stops'),
   ),
   mutant(
     'KEEP9',

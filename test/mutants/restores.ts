@@ -200,21 +200,6 @@ export const restoreMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'BR12',
-    name: 'a mirror skips the revision after its recorded position',
-    test: {
-      file: 'test/cli/mirror.slow.test.ts',
-      name: 'under faults of both clusters nothing is skipped or written twice: seed 1',
-    },
-    edits: [
-      {
-        file: 'mirror/mirror.ts',
-        find: 'fromRevision: record.revision,',
-        replace: 'fromRevision: record.revision + 1,',
-      },
-    ],
-  },
-  {
     id: 'RCV1',
     name: 'a restore trusts the clock above a cluster that was ahead of it',
     test: {
@@ -240,16 +225,5 @@ export const restoreMutants: readonly Mutant[] = [
       name: 'fails whichever batch fails, although it builds the next one meanwhile',
     },
     edits: [{ file: 'server/backup/pipelined-writer.ts', find: 'return started(earlierError);', replace: ';' }],
-  },
-  {
-    id: 'RCV4',
-    name: 'a large delete erases its own history',
-    test: {
-      file: 'test/server/replica/history-retention.test.ts',
-      name: 'keeps the history of one delete for the whole period, and then drops nothing younger',
-    },
-    edits: [
-      { file: 'server/replica/history-retention.ts', find: 'historyBytes - deepestBytes', replace: 'historyBytes' },
-    ],
   },
 ];

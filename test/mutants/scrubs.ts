@@ -34,18 +34,6 @@ export const scrubMutants: readonly Mutant[] = [
     [scrub, 'tables that a compaction deletes during a scrub are not corruption, and their data is verified'],
   ),
   mutant(
-    'SC4',
-    'a scrub trusts every record whose block has the right checksum',
-    ['server/scrub/verify.ts', '{ findRecordProblem, throttle:', '{ throttle:'],
-    [scrub, 'a corrupt record is found after a compaction gave its block a fresh checksum'],
-  ),
-  mutant(
-    'SC5',
-    'a scrub stops the node for a store that is not in use any more',
-    ['server/scrub/scrubber.ts', ' && this.options.storageGeneration() === generation', ''],
-    ['test/server/scrub/scrubber.test.ts', 'a finding in a store that a snapshot replaced does not stop the node'],
-  ),
-  mutant(
     'SC6',
     'a process locks a data directory twice under different real paths',
     ['storage/data-dir/lock.ts', " || isOpenInProcess(join(realDirectory, 'LOCK'))", ''],
@@ -62,16 +50,6 @@ export const scrubMutants: readonly Mutant[] = [
     'a compaction runs during a batch',
     [gate, 'await this.run(compact);', 'await compact();'],
     [gateTest, 'batches and compactions of both databases alternate'],
-  ),
-  mutant(
-    'SC9',
-    'history is deleted while the store frees the space of earlier deletions',
-    [
-      'server/replica/store-writer.ts',
-      "&& !this.pins.hasViewRequests ? 'reclaiming' : undefined;",
-      '&& !this.pins.hasViewRequests ? undefined : undefined;',
-    ],
-    ['test/server/replica/store-writer.test.ts', 'stays, and flushes continue'],
   ),
   mutant(
     'SC10',
@@ -102,12 +80,6 @@ export const scrubMutants: readonly Mutant[] = [
     'a low disk waits for the pause after a pass',
     [reclaimer, 'this.endPause?.();', ''],
     [gateTest, 'a disk that becomes low after a pass is reclaimed without a pause'],
-  ),
-  mutant(
-    'SC15',
-    'reclaiming uses up the time that deletions get between two views',
-    ['server/replica/store-writer.ts', '=== true && !this.pins.hasViewRequests ?', '=== true ?'],
-    ['test/server/replica/store-writer.test.ts', 'is removed before a waiting view is captured'],
   ),
   mutant(
     'SC16',

@@ -5,7 +5,7 @@ import { readdirSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import { cleanUpAll, temporaryDirectory } from '../e2e/processes.js';
 import { filesChangedSince, mutantsDefinedIn, mutantsOfFiles } from './changed.js';
-import { indexMutants } from './indexes.js';
+import { electionMutants } from './elections.js';
 import { mutants } from './list.js';
 import { mutant } from './mutant.js';
 import { findMissingTests } from './tests.js';
@@ -35,5 +35,7 @@ test('a mutant is selected if the file that defines it has changed', async () =>
   const definitions = readdirSync(new URL('.', import.meta.url)).map((name) => `test/mutants/${name}`);
   const selected = new Set(await mutantsDefinedIn(mutants, definitions));
   expect(mutants.filter((one) => !selected.has(one)).map(({ id }) => id)).toEqual([]);
-  expect(await mutantsDefinedIn(mutants, ['test/mutants/indexes.ts', 'test/mutants/deleted.ts'])).toEqual(indexMutants);
+  expect(await mutantsDefinedIn(mutants, ['test/mutants/elections.ts', 'test/mutants/deleted.ts'])).toEqual(
+    electionMutants,
+  );
 });

@@ -91,15 +91,6 @@ export const slotMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'SL9',
-    name: 'an older client is sent its slot',
-    test: {
-      file: 'test/server/api/requests.test.ts',
-      name: 'the session slot is returned with an applied write, to clients that support it and lack it',
-    },
-    edits: [{ file: 'server/api/requests.ts', find: ' || !caller.supportsSlots', replace: '' }],
-  },
-  {
     id: 'SL10',
     name: 'a node of an older version is sent a command by slot',
     test: ofEngine('are not sent to a node of a version that could not read them'),

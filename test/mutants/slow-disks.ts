@@ -30,12 +30,6 @@ export const slowDiskMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'SLOW4',
-    name: 'the applier leaves no moment for a flush',
-    test: onSlowStore('lookups that cannot be prefetched run one per tick, and leave moments for a flush'),
-    edits: [{ file: 'server/replica/applier.ts', find: 'return mayContinue;', replace: 'return true;' }],
-  },
-  {
     id: 'SLOW5',
     name: 'reads take every thread of the pool',
     test: onStorage('reads leave threads for syncs: of 4 they take 2, in order and despite failures'),
@@ -46,23 +40,5 @@ export const slowDiskMutants: readonly Mutant[] = [
     name: 'a paused thread counts as a slow disk',
     test: onStorage('ignores pauses of the thread, minor page faults, and the time to copy large values'),
     edits: [{ file: 'storage/leveldb/slow-reads.ts', find: '!hasReadDisk &&', replace: 'false &&' }],
-  },
-  {
-    id: 'SLOW7',
-    name: 'history is delivered although it was compacted during a prefetch',
-    test: onSlowStore('history that is compacted during the prefetch is not delivered'),
-    edits: [
-      {
-        file: 'kv/reading/revisions.ts',
-        find: 'prefetchError ?? findCompactedError(source, position)',
-        replace: 'prefetchError',
-      },
-    ],
-  },
-  {
-    id: 'SLOW8',
-    name: 'a get that expired during its fetch gets a second response',
-    test: onSlowStore('a disk that hangs gets few fetches, and its gets are rejected once, in time for a retry'),
-    edits: [{ file: 'server/api/disk-gets.ts', find: 'if (this.runningGets.delete(get)) options', replace: 'options' }],
   },
 ];

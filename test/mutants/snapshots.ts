@@ -159,21 +159,6 @@ export const snapshotMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'N6',
-    name: 'any number of chunks are acknowledged before they are durable',
-    test: {
-      file: 'test/server/snapshots/snapshot-receiver.test.ts',
-      name: 'a bounded number of chunks is acknowledged on arrival, and the last one once all are durable',
-    },
-    edits: [
-      {
-        file: receiver,
-        find: 'queuedChunks.slice(incoming.ackedSequence - written, incoming.batchChunksMax)',
-        replace: 'queuedChunks.slice(incoming.ackedSequence - written)',
-      },
-    ],
-  },
-  {
     id: 'N7',
     name: 'a transfer continues although a chunk was not written',
     edits: [

@@ -24,24 +24,6 @@ export const ttlKeyMutants: readonly Mutant[] = [
     edits: [{ file: 'kv/tables/leases.ts', find: '!lease.holdsTtlKeys && ', replace: '' }],
   },
   {
-    id: 'TTL3',
-    name: 'a client keeps using an ordinary lease for TTLs after an upgrade',
-    test: {
-      file: 'test/client/ttl-keys.slow.test.ts',
-      name: 'follow the format level, when a cluster is upgraded and when it is restored from an older backup',
-    },
-    edits: [{ file: 'client/leases/shared-leases.ts', find: 'now.nowMs >= lease.levelCheckAtMs', replace: 'false' }],
-  },
-  {
-    id: 'TTL4',
-    name: "a mirror's copy makes a key with a TTL permanent",
-    test: {
-      file: 'test/cli/mirror-ttl.slow.test.ts',
-      name: 'keys keep their time left through the copy, later changes and a failover',
-    },
-    edits: [{ file: 'mirror/copy.ts', find: '{ ...put, expiresAtMs }', replace: 'put' }],
-  },
-  {
     id: 'TTL5',
     name: 'leases are evicted before every member knows the rule',
     test: { file: 'test/kv/lease-eviction.test.ts', name: 'the rules begin with format level 12' },
@@ -91,14 +73,5 @@ export const ttlKeyMutants: readonly Mutant[] = [
       name: "measures the age of the backup when the saver's clock was behind",
     },
     edits: [{ file: 'kv/backup/ttl-leases.ts', find: ' && nowMs < wallTimeMs', replace: '' }],
-  },
-  {
-    id: 'TTL10',
-    name: 'a node that lags revokes a TTL lease for an HTTP caller',
-    test: {
-      file: 'test/gateway/ttl-leases.test.ts',
-      name: 'neither API revokes a TTL lease, even on a node that has not applied its grant',
-    },
-    edits: [{ file: 'gateway/lease-revocation.ts', find: '(!isKnownAsOrdinary)', replace: '(isKnownAsOrdinary)' }],
   },
 ];

@@ -4,8 +4,6 @@ import { mutant, type Mutant } from './mutant.js';
 
 const addresses = 'test/server/cluster/address-rule.test.ts';
 const clusters = 'test/server/cluster/other-clusters.test.ts';
-const lookups = 'test/base/host-lookup.test.ts';
-const repairs = 'test/server/scrub/pending-repair.test.ts';
 
 export const twoEventMutants: readonly Mutant[] = [
   mutant(
@@ -43,39 +41,5 @@ export const twoEventMutants: readonly Mutant[] = [
     'a serving member stops for a restored cluster',
     ['server/cluster/lineage.ts', ' && !node.hasHadLeader', ''],
     [clusters, 'a later restore stops only a node that has had no leader: true'],
-  ),
-  mutant(
-    'MB106',
-    'every dial starts a look-up',
-    [
-      'base/host-lookup.ts',
-      'if (!isRunning && (!name.isSlow || this.hasSpareThread())) this.startLookup',
-      'this.startLookup',
-    ],
-    [lookups, 'dials of one name share a look-up'],
-  ),
-  mutant(
-    'MB107',
-    'a scrub stops a node while another voter hangs',
-    ['server/scrub/stop-rule.ts', ' && readyIds.includes(other.nodeId)', ''],
-    [repairs, 'the step for a voter that is connected but hung'],
-  ),
-  mutant(
-    'RO101',
-    'a store that is known to be corrupt is sent as a snapshot',
-    ['server/snapshots/sender.ts', '    this.isDisabled = true;\n', ''],
-    ['test/server/snapshots/snapshot-sender.test.ts', 'once the store is suspect, as does every later one'],
-  ),
-  mutant(
-    'RO102',
-    'a scrub stops a node although only half of the voters stay ready',
-    ['server/scrub/stop-rule.ts', 'ready.length > voters.length / 2', 'ready.length >= voters.length / 2'],
-    [repairs, 'the step for one of four voters hung'],
-  ),
-  mutant(
-    'MB108',
-    'a node serves from a store that a scrub has found corrupt',
-    ['server/scrub/pending-repair.ts', "    if (corruptPart === 'store') this.options.stopServingClients();\n", ''],
-    [repairs, 'a node with a corrupt store serves nothing, and stops when the member is back'],
   ),
 ];

@@ -32,36 +32,6 @@ export const watchMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'M32',
-    name: 'a progress notification is sent before its events',
-    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
-    edits: [
-      {
-        file: hub,
-        find: 'const revision = isSynced ? this.syncedRevision : deliveredThrough(watcher.deliveryState);',
-        replace: 'const revision = this.syncedRevision;',
-      },
-    ],
-  },
-  {
-    id: 'W1',
-    name: 'the position of all watchers advances only after delivery',
-    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
-    edits: [
-      { file: hub, find: 'this.syncedRevision = revisions?.throughRevision ?? stateMachine.revision;', replace: '' },
-      {
-        file: hub,
-        find: 'this.unsyncAll(before);',
-        replace: 'this.unsyncAll(before); this.syncedRevision = stateMachine.revision;',
-      },
-      {
-        file: hub,
-        find: 'this.deliverToSynced(revisions, before);',
-        replace: 'this.deliverToSynced(revisions, before); this.syncedRevision = revisions.throughRevision;',
-      },
-    ],
-  },
-  {
     id: 'W2',
     name: 'a partly delivered revision counts as fully delivered',
     edits: [{ file: bundle, find: 'sub: isWhole ? subRevisionMax : sub }', replace: 'sub: subRevisionMax }' }],
@@ -121,19 +91,6 @@ export const watchMutants: readonly Mutant[] = [
     ],
   },
   {
-    id: 'W9',
-    name: 'a watch from a future revision receives earlier revisions',
-    test: { file: 'test/server/watch/watch-hub.slow.test.ts', name: 'with small values' },
-    edits: [
-      { file: fromHistory, find: 'if (revision > syncedRevision) {', replace: 'if (revision < 0) {' },
-      {
-        file: fromHistory,
-        find: 'if (revision === syncedRevision && sub === subRevisionMax) {',
-        replace: 'if (revision >= syncedRevision && sub === subRevisionMax) {',
-      },
-    ],
-  },
-  {
     id: 'W10',
     name: 'a watch stays on a node that cannot confirm the latest revision',
     edits: [{ file: subscription, find: "if (frame.state === 'stalled') this.switchNode();", replace: '' }],
@@ -148,83 +105,5 @@ export const watchMutants: readonly Mutant[] = [
         replace: 'const position = { revision };',
       },
     ],
-  },
-  {
-    id: 'W12',
-    name: "a watch starts after the node's local revision, not the cluster's latest",
-    test: {
-      file: 'test/server/watch/watch-hub.slow.test.ts',
-      name: 'a watch from now starts at the read barrier, not at the revision its node had when it was opened',
-    },
-    edits: [
-      {
-        file: hub,
-        find: 'watcher.cancelReadBarrier = this.options.awaitReadBarrier(() => {',
-        replace: '((beginWatch: () => void) => beginWatch())(() => {',
-      },
-    ],
-  },
-  {
-    id: 'W13',
-    name: 'an interrupted resync is resumed as history',
-    test: { file: 'test/client/watch.e2e.test.ts', name: 'goes on with a resync when history is compacted' },
-    edits: [
-      {
-        file: subscription,
-        find: 'this.cursor = { revision };\n    }\n    const position',
-        replace: '}\n    this.cursor = { revision };\n    const position',
-      },
-      { file: subscription, find: 'this.snapshotReason ??= frame.reason;', replace: '' },
-    ],
-  },
-  {
-    id: 'W14',
-    name: 'a watcher skips the revisions that were applied during its last read of history',
-    test: {
-      file: 'test/server/watch/watch-catch-up.test.ts',
-      name: 'a watcher becomes synced although a write arrives during its last read, and gets that write',
-    },
-    edits: [{ file: fromHistory, find: '[...page.versions, ...newest.versions]', replace: 'page.versions' }],
-  },
-  {
-    id: 'W15',
-    name: 'a record of history is taken for the next of its revision although its key shows a gap',
-    test: {
-      file: 'test/kv/history-page.test.ts',
-      name: 'records keep their positions where others of their revision were removed',
-    },
-    edits: [
-      { file: 'kv/reading/history-page.ts', find: 'byte < 0x80 ? last === byte : last >= 0x80', replace: 'true' },
-    ],
-  },
-  {
-    id: 'W16',
-    name: 'a page of history ends at the first record whose position cannot be inferred',
-    test: {
-      file: 'test/kv/history-page.test.ts',
-      name: 'a page has the positions of its records, and needs a second read only if revisions were skipped',
-    },
-    edits: [
-      {
-        file: 'kv/reading/history-page.ts',
-        find: 'versions.length === records.length ? versions : undefined',
-        replace: 'versions',
-      },
-    ],
-  },
-  {
-    id: 'W17',
-    name: 'an etcd watch whose access check had to wait is never reported as created',
-    test: { file: 'test/gateway/etcd/auth.slow.test.ts', name: 'after its access check had to wait' },
-    edits: [{ file: 'server/api/streams.ts', find: 'stream.isOpening = false;', replace: '' }],
-  },
-  {
-    id: 'W18',
-    name: 'an etcd watch that waited for the rate limit is never reported as created',
-    test: {
-      file: 'test/gateway/etcd/auth.slow.test.ts',
-      name: 'watches beyond the rate limit of their user are created later',
-    },
-    edits: [{ file: 'gateway/watches.ts', find: 'opening.transport?.ignoresProgress === true', replace: 'false' }],
   },
 ];
