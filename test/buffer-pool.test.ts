@@ -5,7 +5,7 @@ import { keyAfter, prefixEnd } from '../src/client/index.js';
 import type { WatchRequest } from '../src/gateway/backend.js';
 import { anonymousPrincipal } from '../src/server/api/caller.js';
 import { limitBufferPool } from '../src/server/resources/buffer-pool.js';
-import { testCluster, type TestCluster } from '../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../src/testing/cluster/test-cluster.js';
 import { backendOf } from './gateway/backends.js';
 import { survivorsOf } from './survivors.js';
 

@@ -42,7 +42,7 @@ export const longestFiles: readonly string[] = [
   'test/sim/first-seeds.slow.test.ts',
   'test/kit/task/workloads.slow.test.ts',
   'test/kit/log-workloads.slow.test.ts',
-  'test/sim/test-cluster-random.slow.test.ts',
+  'test/testing/test-cluster-random.slow.test.ts',
   'test/sim/crash-points.slow.test.ts',
   'test/cli/commands/commands.e2e.test.ts',
   'test/cli/commands/locks.e2e.test.ts',

@@ -1,7 +1,7 @@
 // The cases of the benchmark of `explore`: each bug of the sample services, and each service without a bug.
 
-import { faultKinds } from '../../src/sim/explore/plan.js';
-import { explore, type ExploreOptions, type FaultKind, type Scenario } from '../../src/sim/index.js';
+import { faultKinds } from '../../src/testing/explore/plan.js';
+import { explore, type ExploreOptions, type FaultKind, type Scenario } from '../../src/testing/index.js';
 import { services } from './services/index.js';
 
 export interface Case {

@@ -3,7 +3,7 @@
 import { expect, onTestFinished } from 'vitest';
 import { KvorumError, type AccessRoleDefinition, type KvorumClient } from '../../src/client/index.js';
 import type { ServerNode } from '../../src/server/node.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { followerOf } from '../gateway/backends.js';
 import { isolate } from '../gateway/http/caller.js';
 

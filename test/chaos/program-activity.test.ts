@@ -7,7 +7,7 @@ import { ProgramActivity } from '../../src/chaos/program-activity.js';
 import { KvorumError, type LiveView } from '../../src/client/index.js';
 import { log, service, task } from '../../src/kit/index.js';
 import { blocksOf, readPage, sectionOf } from '../e2e/doc-examples.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 test('an idle service that uses the kit makes no change, but its own keys count even if they look alike', () =>
   withCluster(async (kv, cluster) => {

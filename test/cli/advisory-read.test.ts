@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test, vi, type MockInstance } from 'vitest';
 import { startAdvisoryRead, tryAdvisoryRead, type AdvisoryRead } from '../../src/cli/advisory-read.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 let write: MockInstance<typeof process.stderr.write>;
 beforeEach(() => {

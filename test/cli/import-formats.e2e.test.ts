@@ -8,7 +8,7 @@ import { exportEntries } from '../../src/cli/backups/export.js';
 import { importEntries } from '../../src/cli/backups/import.js';
 import { openSource, type ImportSourceOptions } from '../../src/cli/import/source.js';
 import { printMessage, writeLine } from '../../src/cli/terminal/output.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 vi.mock('../../src/cli/terminal/output.js', async (original) => ({
   ...(await original<object>()),

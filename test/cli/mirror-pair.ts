@@ -5,7 +5,7 @@ import { Mirror, type MirrorOptions } from '../../src/mirror/mirror.js';
 import type { MirrorEnv } from '../../src/mirror/outages.js';
 import { parseRecord, recordKey } from '../../src/mirror/record.js';
 import type { Kvorum } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 export class Pair implements AsyncDisposable {
   readonly from: TestCluster;

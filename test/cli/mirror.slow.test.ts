@@ -8,7 +8,7 @@ import { recordKey } from '../../src/mirror/record.js';
 import { takeOver } from '../../src/mirror/takeover.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { injectFaults } from '../sim/random-faults.js';
 import { Pair, type Running, envOf, stateOf, failing, fill } from './mirror-pair.js';
 

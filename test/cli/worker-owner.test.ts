@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { findWorkerOwner } from '../../src/cli/commands/kit/task-workers.js';
 import { TaskKeys } from '../../src/kit/task/stored/layout.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 test('a frozen follower delays the owner of a worker by only a second of virtual time', async () => {
   await using cluster = await testCluster();

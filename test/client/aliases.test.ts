@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { errorOf } from '../errors.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 test('permits and places share one semaphore', () =>
   withCluster(async (kv) => {

@@ -12,7 +12,7 @@ import {
   type KvorumClient,
   type TlsOptions,
 } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 type Kind =
   | 'bytes'

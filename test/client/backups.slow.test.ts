@@ -11,7 +11,7 @@ import type { Backup, BackupOptions, Kvorum } from '../../src/client/index.js';
 import { KvorumError } from '../../src/client/index.js';
 import type { SavedVersion } from '../../src/kv/backup/types.js';
 import { openBackup } from '../../src/client/backups/backup.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { backupOf, emptyHeader, header } from '../backup/samples.js';
 import { Harness } from './harness.js';
 

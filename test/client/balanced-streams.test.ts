@@ -6,7 +6,7 @@ import { z } from 'zod';
 import { Connections } from '../../src/client/engine/connections.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { task } from '../../src/kit/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { VirtualClientNetwork } from '../../src/sim/world/network/client-network.js';
 import { followerOf } from '../gateway/backends.js';
 

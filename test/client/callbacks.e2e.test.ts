@@ -5,7 +5,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { createCallbackCheck } from '../../src/client/callbacks.js';
 import { connect } from '../../src/client/index.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 const callback = () => undefined;
 const call = (object, name: string, ...args: unknown[]) => object[name](...args, callback);

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { ConflictError, keyAfter, makeEntry, prefixEnd, type Entry, type Keys } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 const texts = (entries: readonly Entry[]): string[] => entries.map(({ keyText }) => keyText);
 

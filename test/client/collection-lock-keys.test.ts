@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { withIndexedCollections } from './indexes/as-indexed.js';
 
 const ids = (entries: Iterable<{ id: string }>): string[] => [...entries].map(({ id }) => id);

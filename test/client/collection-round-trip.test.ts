@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { createValueFormat } from '../../src/client/collections/arguments.js';
 import { makeEntry, type Kvorum, type StandardSchema } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 let cluster: Awaited<ReturnType<typeof testCluster>>;
 let kv: Kvorum;

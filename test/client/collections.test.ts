@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
 import { ConflictError, type Collection, type CollectionEntry, type Kvorum } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 import { withIndexedCollections } from './indexes/as-indexed.js';
 

@@ -1,7 +1,7 @@
 // Regression tests for compaction bugs in other systems, on a cluster in virtual time.
 
 import { expect, test } from 'vitest';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 const versions = 60;
 

@@ -1,7 +1,7 @@
 // A call whose deadline strikes during a write, after it has lost time to conflicts.
 
 import { expect, test } from 'vitest';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 test.for(['update', 'transact'])('%s names the contention, and its outcome stays unknown', async (method) => {
   await using cluster = await testCluster({ nodes: 1 });

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 test('revision 0 reads the empty store', () =>
   withCluster(async (kv) => {

@@ -10,7 +10,7 @@ import { withKeyContext } from '../../src/client/call-errors.js';
 import { refusalError } from '../../src/client/engine/failures.js';
 import type { ConflictError } from '../../src/client/index.js';
 import { connect, type Entry } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 import { TinyServer } from './tiny-server.js';
 

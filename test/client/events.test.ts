@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { ClientEvents, Kvorum } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 function record(kv: Kvorum): string[] {
   const seen: string[] = [];

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import type { Lock } from '../../src/client/index.js';
 import { errorOf } from '../errors.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 const ttlMs = 1_000;
 const refused = { code: 'GUARD_FAILED', outcome: 'none' };

@@ -11,7 +11,7 @@ import { makeCa, makeUser } from '../certificates/pki.js';
 import { root } from '../e2e/doc-examples.js';
 import { cleanUpAll, onCleanup, startProgram, startSingleNode } from '../e2e/processes.js';
 import { errorOf } from '../errors.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 import { waitTimeoutMs } from '../waiting.js';
 
 afterEach(cleanUpAll);

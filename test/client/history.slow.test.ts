@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { wallStartMs } from '../../src/sim/world/scheduler.js';
 
 let cluster: TestCluster;

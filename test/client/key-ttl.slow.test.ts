@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { accessWorld, codeOf, readWrite } from '../access/world.js';
 import { lowerLeaseLimits } from '../kv/lease-limits.js';
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import type { Kvorum, Lease } from '../../src/client/index.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 
 /** Virtual time until the key is gone. */
 async function lifeOf(kv: Kvorum, cluster: TestCluster, key: string): Promise<number> {

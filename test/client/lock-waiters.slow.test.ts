@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { KvorumError, type Kvorum, type Lock, type LockOptions } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 import { RequestCounts } from './request-counts.js';
 

@@ -6,7 +6,7 @@ import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/c
 import { WaitQueue } from '../../src/client/recipes/wait-queue.js';
 import { WaitScope } from '../../src/client/wait-scope.js';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 
 /** Enters the wait queue and takes the lock without waiting. */
 const atOnce = { value: '', contenderSampleSize: 4, awaitLock: () => Promise.resolve() };

@@ -4,9 +4,9 @@
 import { expect, test } from 'vitest';
 import type { IncrementResult, Kvorum } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 
 /** Increments from 1 to 2, and retries that write after `meanwhile`. */
 async function countAgain(kv: Kvorum, c: TestCluster, meanwhile?: () => Promise<void>): Promise<IncrementResult> {

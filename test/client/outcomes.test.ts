@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { ErrorCode, Outcome } from '../../src/base/errors.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 import { Harness, putRequest } from './harness.js';
 
 const lostGuard = { key: 'locks/gone', token: 1 };

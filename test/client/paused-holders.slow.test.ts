@@ -3,7 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { KvorumError, type KvorumClient, type LockOptions, type Term } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 
 const ttlMs = 1_000;

@@ -3,7 +3,7 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 function expectShown(object: unknown, fields: Record<string, unknown>): void {
   expect(JSON.parse(JSON.stringify(object))).toMatchObject(fields);

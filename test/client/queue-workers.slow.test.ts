@@ -2,9 +2,9 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import type { Kvorum, KvorumError } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 import { RequestCounts } from './request-counts.js';
 
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));

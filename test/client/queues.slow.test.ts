@@ -2,7 +2,7 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { errorOf } from '../errors.js';
-import { nodes, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 
 describe('a queue', () => {
   test('gives each job to one worker at a time, oldest first', () =>

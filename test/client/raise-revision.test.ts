@@ -1,7 +1,7 @@
 // `raiseRevision` on a simulated cluster: tokens, stamps and watches carry on across the gap, under faults.
 
 import { expect, test } from 'vitest';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 test.each([1, 2, 3])('revisions never decrease after raiseRevision, whichever nodes crash: seed %d', async (seed) => {
   await using cluster = await testCluster({ seed });

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { toRequestBytes } from '../../src/client/request-bytes.js';
 import { log, task } from '../../src/kit/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 test('request bytes stay as they were written, at every size and across blocks', () => {
   const written = [];

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 const Old = z.object({ euros: z.int() });
 const Next = z.object({ cents: z.int() });

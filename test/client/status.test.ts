@@ -4,7 +4,7 @@ import dns from 'node:dns';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { lookupHost } from '../../src/base/host-lookup.js';
 import type { ClusterStatus } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 /** Reads the status with a new client, as a command does. */
 async function timeStatus(

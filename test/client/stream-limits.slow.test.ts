@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { platform } from '../../src/client/links/platform.js';
 import { task } from '../../src/kit/index.js';
 import { Streams } from '../../src/server/api/streams.js';
-import { testCluster } from '../../src/sim/testing/test-cluster.js';
+import { testCluster } from '../../src/testing/cluster/test-cluster.js';
 
 async function startCluster() {
   const cluster = await testCluster({ nodes: 1 });

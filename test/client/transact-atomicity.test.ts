@@ -6,7 +6,7 @@ import { KvorumError, type Kvorum, type TransactionScope } from '../../src/clien
 import { ConflictQueues } from '../../src/client/transactions/conflict-queues.js';
 import { transact } from '../../src/client/transactions/transact.js';
 import { errorOf } from '../errors.js';
-import { nodes, realTime, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, realTime, watchUnhandled, withCluster } from '../testing/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { Kvorum, TransactionScope } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 
 const times = <T>(length: number, make: (at: number) => T): T[] => Array.from({ length }, (_, at) => make(at));

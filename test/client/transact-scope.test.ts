@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../src/client/index.js';
 import { requireScopeControl } from '../../src/client/transactions/control.js';
 import { errorOf } from '../errors.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 async function stored(kv: Kvorum, prefix = ''): Promise<string[]> {
   const found: string[] = [];

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { type Kvorum, type Transaction } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 const codeOf = async (call: () => Promise<unknown>): Promise<unknown> => {
   try {

@@ -5,7 +5,7 @@ import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { SharedLeases } from '../../src/client/leases/shared-leases.js';
 import { TtlKeys } from '../../src/client/leases/ttl-keys.js';
 import { errorOf } from '../errors.js';
-import { nodes, watchUnhandled, withCluster } from '../sim/test-cluster-fixture.js';
+import { nodes, watchUnhandled, withCluster } from '../testing/test-cluster-fixture.js';
 import { Harness } from './harness.js';
 
 watchUnhandled();

@@ -7,7 +7,7 @@ import { platform } from '../../src/client/links/platform.js';
 import { parseClusterConfig, startServer } from '../../src/embedded/index.js';
 import { cleanUpAll, connectTo, onCleanup, runCommand, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 const warn = vi.spyOn(platform, 'warn').mockImplementation(() => undefined);
 const warnings = () => warn.mock.calls.flat();

@@ -3,7 +3,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Entry, Kvorum, KvorumError } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 const increment = (entry: Entry | undefined): string => String(Number(entry?.text() ?? 0) + 1);
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { Watch } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 /** Revisions of the events through one of them, in the order in which they are given. */
 async function revisionsThrough(watch: Watch, last: number): Promise<number[]> {

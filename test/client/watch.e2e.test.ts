@@ -2,9 +2,9 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Watch, WatchBatch, WatchOptions } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 import { survivorsOf } from '../survivors.js';
 
 /** Takes batches until one has everything through the revision. */

@@ -3,7 +3,7 @@
 import { types } from 'node:util';
 import { z } from 'zod';
 import { KvorumClient } from '../../src/client/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 export async function asyncSurface(entryPoints: Record<string, object>): Promise<string[]> {
   await using cluster = await testCluster({ nodes: 1 });

@@ -9,7 +9,7 @@ import * as kit from '../../src/kit/index.js';
 import * as server from '../../src/embedded/index.js';
 import { nodeEventKinds } from '../../src/server/observability/log-messages.js';
 import { metrics } from '../../src/server/observability/metrics.js';
-import * as testing from '../../src/sim/index.js';
+import * as testing from '../../src/testing/index.js';
 import { clusterFileFields, type ClusterFileField } from '../cluster-file-fields.js';
 import { asyncSurface } from './surface-async.js';
 import { httpSurface } from './surface-http.js';

@@ -6,7 +6,7 @@ import ts from 'typescript';
 const entryPoints = {
   kvorum: 'src/client/index.ts',
   'kvorum/server': 'src/embedded/index.ts',
-  'kvorum/testing': 'src/sim/index.ts',
+  'kvorum/testing': 'src/testing/index.ts',
   'kvorum/kit': 'src/kit/index.ts',
 };
 

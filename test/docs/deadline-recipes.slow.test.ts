@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { runInThisContext } from 'node:vm';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { blocksOf, readPage } from '../e2e/doc-examples.js';
 
 interface Recipes {

@@ -9,7 +9,7 @@ import { root } from './doc-examples.js';
 const entryPoints = {
   kvorum: join(root, 'src/client/index.ts'),
   'kvorum/server': join(root, 'src/embedded/index.ts'),
-  'kvorum/testing': join(root, 'src/sim/index.ts'),
+  'kvorum/testing': join(root, 'src/testing/index.ts'),
   'kvorum/kit': join(root, 'src/kit/index.ts'),
 };
 

@@ -8,9 +8,9 @@ import { runnableCommands, createProgram, fullCommandName } from '../../src/cli/
 import type { Kvorum, Transaction, WriteStep } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { parseClusterConfig } from '../../src/server/config/cluster-file.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task } from '../../src/kit/index.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { Invoices } from './loads/invoices.js';
 
 /** Runs one invoice through a rig that lets the saga get as far as it can after each attempt of a call. */

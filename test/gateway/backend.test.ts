@@ -6,7 +6,7 @@ import { inspectionMethod, readClusterUsage } from '../../src/client/internal.js
 import type { Backend, BackendCallOptions, Command, WatchEvent, WatchRequest } from '../../src/gateway/backend.js';
 import { engineIdleMs, enginesMax } from '../../src/gateway/engine-pool.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
-import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.js';
 import { subRevisionMax } from '../../src/wire/limits.js';
 import { backendOf, followerOf } from './backends.js';
 

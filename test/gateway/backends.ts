@@ -4,7 +4,7 @@ import type { Timers } from '../../src/base/env.js';
 import type { WaitTracker } from '../../src/gateway/context.js';
 import { Gateway } from '../../src/gateway/gateway.js';
 import type { ServerNode } from '../../src/server/node.js';
-import type { TestCluster } from '../../src/sim/testing/test-cluster.js';
+import type { TestCluster } from '../../src/testing/cluster/test-cluster.js';
 
 const gateways = new WeakMap<ServerNode, Gateway>();
 

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
-import { testCluster } from '../../src/sim/testing/test-cluster.js';
+import { testCluster } from '../../src/testing/cluster/test-cluster.js';
 import { backendOf, followerOf } from './backends.js';
 import { HttpCaller } from './http/caller.js';
 

@@ -1,7 +1,7 @@
 // Injects random faults into a test cluster, for the simulations of the gateway's protocols.
 
 import type { Prng } from '../../src/base/prng.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 
 /** Injects one fault at a time for `durationMs`, and calls `onEnded` after it has ended each. */
 export async function injectFaults(

@@ -15,7 +15,7 @@ import {
   type HistoryOperation,
   type KvorumClient,
   type TestCluster,
-} from '../../src/sim/index.js';
+} from '../../src/testing/index.js';
 import { iterations } from '../iterations.js';
 import { backendOf } from './backends.js';
 import { injectFaults } from './faults.js';

@@ -5,7 +5,7 @@ import { ClientEngine } from '../../src/client/engine/engine.js';
 import { formatLevels } from '../../src/kv/format-level.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { Peers } from '../../src/server/peers/peers.js';
-import { testCluster, type TestCluster } from '../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.js';
 import { FakeCluster } from '../client/fake-cluster.js';
 import { FakeWorld, type FakeLink, type FakeNode } from '../client/fake-world.js';
 import { putRequest } from '../client/harness.js';

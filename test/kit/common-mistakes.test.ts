@@ -5,8 +5,8 @@ import { z } from 'zod';
 import type { Kvorum } from '../../src/client/index.js';
 import { platform } from '../../src/client/links/platform.js';
 import { log, once, task } from '../../src/kit/index.js';
-import { testCluster } from '../../src/sim/index.js';
-import { withCluster } from '../sim/test-cluster-fixture.js';
+import { testCluster } from '../../src/testing/index.js';
+import { withCluster } from '../testing/test-cluster-fixture.js';
 
 let warn: MockInstance<typeof platform.warn>;
 beforeEach(() => {

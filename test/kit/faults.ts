@@ -3,7 +3,7 @@
 
 import { Prng } from '../../src/base/prng.js';
 import type { Kvorum } from '../../src/client/index.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 
 /** The seeds to run: `count` of them, or KVORUM_KIT_SEEDS from KVORUM_KIT_FIRST_SEED on. */
 export function kitSeeds(count: number): number[] {

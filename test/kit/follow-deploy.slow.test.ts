@@ -5,7 +5,7 @@ import type { Kvorum } from '../../src/client/index.js';
 import { log, type EventHandlers, type Log } from '../../src/kit/index.js';
 import { listFollowers } from '../../src/kit/log/inspect.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { backupOf } from './faults.js';
 import { added, errorsOf, fresh, Gate, schemas, textOf, valuesBelow, withNode } from './log-fixture.js';
 

@@ -7,9 +7,9 @@ import { log, type EventHandlers, type Follower, type Log } from '../../src/kit/
 import { listEvents, listFollowers } from '../../src/kit/log/inspect.js';
 import { LogKeys } from '../../src/kit/log/layout.js';
 import { trim } from '../../src/kit/log/retention.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { backupOf, compactAll } from './faults.js';
 import {
   added,

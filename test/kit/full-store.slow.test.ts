@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { KvorumError, type Kvorum, type Transaction } from '../../src/client/index.js';
 import { withReserveAccess } from '../../src/kit/common/reserve.js';
 import { Fatal, log, migrate, once, service, task } from '../../src/kit/index.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { setQuota } from '../server/resources/set-quota.js';
 import { added, dayMs, errorsOf, fresh, schemas, skipUntil, textOf, withNode } from './log-fixture.js';
 

@@ -7,7 +7,7 @@ import { EventFormats } from '../../src/kit/log/formats.js';
 import { LogKeys } from '../../src/kit/log/layout.js';
 import { createLog } from '../../src/kit/log/log.js';
 import { LogStore } from '../../src/kit/log/store.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 
 export const schemas = { Added: z.object({ n: z.number() }), Noted: z.string() };
 

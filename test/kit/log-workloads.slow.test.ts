@@ -17,8 +17,8 @@ import {
 } from '../../src/kit/index.js';
 import { listEvents, listFollowers, type StoredEvent } from '../../src/kit/log/inspect.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { injectFaults, kitSeeds } from './faults.js';
 import { added, collect, errorsOf, schemas, shortLivedBus, textOf, valuesBelow } from './log-fixture.js';
 

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { log } from '../../src/kit/index.js';
 import { listEvents } from '../../src/kit/log/inspect.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { backupOf } from './faults.js';
 import { added, collect, fresh, schemas, withLostResponses, withNode } from './log-fixture.js';
 

@@ -5,7 +5,7 @@ import type { Kvorum } from '../../src/client/index.js';
 import { migrate, type Migration } from '../../src/kit/index.js';
 import { migrationStatus } from '../../src/kit/migrate/layout.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { backupOf } from './faults.js';
 import { Gate, textOf, valuesBelow, withLostResponses, withNode } from './log-fixture.js';
 

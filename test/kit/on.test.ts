@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, log } from '../../src/kit/index.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { added, errorsOf, fresh, Gate, schemas, valuesBelow, withNode } from './log-fixture.js';
 
 watchUnhandled();

@@ -8,7 +8,7 @@ import { log } from '../../src/kit/index.js';
 import { readOverview, type KitSummary } from '../../src/kit/internal.js';
 import { encodeEvent, LogKeys } from '../../src/kit/log/layout.js';
 import { trimAll } from '../../src/kit/log/retention.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { added, dayMs, fresh, schemas, withNode } from './log-fixture.js';
 
 const keys = new LogKeys('log/');

@@ -9,7 +9,7 @@ import { encodeEvent, LogKeys, parseLogSettings } from '../../src/kit/log/layout
 import { writeRetention } from '../../src/kit/log/retention-setting.js';
 import { trim, trimAll } from '../../src/kit/log/retention.js';
 import { trimFinishedStreams } from '../../src/kit/log/trim-streams.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { backupOf } from './faults.js';
 import { added, collect, dayMs, fresh, Gate, keysBelow, schemas, skipUntil, withNode } from './log-fixture.js';
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { service, type Discovery } from '../../src/kit/index.js';
 import { listInstances } from '../../src/kit/service/layout.js';
-import { watchUnhandled } from '../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 import { backupOf } from './faults.js';
 import { withNode } from './log-fixture.js';
 

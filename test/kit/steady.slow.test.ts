@@ -8,7 +8,7 @@ import { kitLimits } from '../../src/kit/common/limits.js';
 import { log, once, task } from '../../src/kit/index.js';
 import { encodeEvent, LogKeys } from '../../src/kit/log/layout.js';
 import { trim, trimAll } from '../../src/kit/log/retention.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { added, dayMs, keysBelow, schemas, withNode } from './log-fixture.js';
 
 const keepMs = 100;

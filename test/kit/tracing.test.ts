@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { parseTraceContext } from '../../src/kit/common/trace-context.js';
 import { Fatal, log, setTracer, task } from '../../src/kit/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { contextManager } from '../context-manager.js';
 
 const { instrumentKvorum } = await import(

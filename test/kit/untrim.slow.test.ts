@@ -9,7 +9,7 @@ import { trim, trimAll } from '../../src/kit/log/retention.js';
 import { discardSealedStream } from '../../src/kit/log/sealed-streams.js';
 import type { UntrimStep } from '../../src/kit/log/untrim-plan.js';
 import { untrim as untrimWithStorage, type UntrimOptions } from '../../src/kit/log/untrim.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { compactAll } from './faults.js';
 import { added, collect, dayMs, fresh, keysBelow, schemas, withNode } from './log-fixture.js';
 

@@ -7,7 +7,7 @@ import type { Outcome, Period, PlannedKey, RevertRules } from '../../src/revert/
 import { spansOfPrefixes } from '../../src/revert/plan.js';
 import { prepareRevert, Tally } from '../../src/revert/revert.js';
 import { RevertStore } from '../../src/revert/store.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { wallStartMs } from '../../src/sim/world/scheduler.js';
 
 /** The time on the nodes' wall clocks. */

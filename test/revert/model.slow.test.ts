@@ -10,7 +10,7 @@ import { spansOfPrefixes } from '../../src/revert/plan.js';
 import { RevertStore } from '../../src/revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js';
 import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { iterations } from '../iterations.js';
 import { setQuota } from '../server/resources/set-quota.js';
 import { plan, revert, revisionOf, wallTimeOf } from './fixture.js';

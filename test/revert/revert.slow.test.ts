@@ -9,7 +9,7 @@ import { PromisedLeases } from '../../src/revert/promised-leases.js';
 import { RevertStore } from '../../src/revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js';
 import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { accessWorld, readWrite } from '../access/world.js';
 import { compactAll } from '../kit/faults.js';
 import { added, schemas } from '../kit/log-fixture.js';

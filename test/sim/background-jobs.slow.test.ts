@@ -2,8 +2,8 @@
 
 import { expect, test } from 'vitest';
 import type { ServerNode } from '../../src/server/node.js';
-import { testCluster } from '../../src/sim/index.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { testCluster } from '../../src/testing/index.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

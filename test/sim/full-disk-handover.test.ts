@@ -1,8 +1,8 @@
 // A leader with a nearly full disk hands over to a voter that has space, and only to such a voter.
 
 import { expect, test } from 'vitest';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

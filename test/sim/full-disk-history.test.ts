@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import { mebibyte } from '../../src/base/settings.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { entryLimits } from '../../src/wire/limits.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -2,9 +2,9 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -1,7 +1,7 @@
 // Regression tests for membership bugs found by simulated churn, and tests of the membership checker.
 
 import { describe, expect, it } from 'vitest';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 import { planOf } from '../../src/sim/plan/generate.js';
 import type { Fault, MemberRequest } from '../../src/sim/plan/faults.js';
 import type { Knobs, MachinePlan, Plan, PlannedOperation } from '../../src/sim/plan/plan.js';

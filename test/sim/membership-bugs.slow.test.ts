@@ -2,8 +2,8 @@
 // concurrent writes. Raft-only cases are in test/raft/membership-bugs.test.ts.
 
 import { expect, test } from 'vitest';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -9,7 +9,7 @@ import { assertDefined } from '../../src/base/assert.js';
 import type { BackupHeader } from '../../src/backup/header.js';
 import type { StoreRecord } from '../../src/kv/store.js';
 import { openOfflineBackup } from '../../src/server/backup/offline.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import type { Machine } from '../../src/sim/world/machine/machine.js';
 import type { VirtualDirectories } from '../../src/sim/world/disk/directories.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';

@@ -1,7 +1,7 @@
 // Injects random faults into test clusters.
 
 import type { Prng } from '../../src/base/prng.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 
 /** Injects faults until `untilMs`, and then heals everything. */
 export async function injectFaults(c: TestCluster, random: Prng, untilMs: number): Promise<void> {

@@ -2,7 +2,7 @@
 // follower or after a failover.
 
 import { expect, test } from 'vitest';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 
 const stale = { consistency: 'serializable', readFrom: 'nearest' } as const;

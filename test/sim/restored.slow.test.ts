@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { rankBackups } from '../../src/backup/ranking.js';
 import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { saveDirectoryOf } from './offline-backup.js';
 import { injectFaults, injectFault } from './random-faults.js';
 import { raisedByMin, raiseOf, type Restored, WriteLedger } from './write-ledger.js';

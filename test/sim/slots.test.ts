@@ -3,7 +3,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { usesSlot } from '../../src/kv/commands.js';
 import { StateMachine } from '../../src/kv/state-machine.js';
-import { testCluster } from '../../src/sim/index.js';
+import { testCluster } from '../../src/testing/index.js';
 
 afterEach(() => {
   vi.restoreAllMocks();

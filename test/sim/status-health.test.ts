@@ -3,9 +3,9 @@
 import { expect, test } from 'vitest';
 import { findClusterProblem, statusLines } from '../../src/cli/commands/status.js';
 import { metrics, type MetricSource } from '../../src/server/observability/metrics.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
-import { watchUnhandled } from './test-cluster-fixture.js';
+import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -11,7 +11,7 @@ import {
   type HistoryStep,
   testCluster,
   type TestCluster,
-} from '../../src/sim/index.js';
+} from '../../src/testing/index.js';
 import { injectFaults } from './random-faults.js';
 
 const keys = ['list/a', 'list/b', 'list/c'];

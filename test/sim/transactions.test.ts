@@ -3,8 +3,8 @@
 
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { checkTransactions, formatHistory, parseHistory } from '../../src/sim/index.js';
-import type { HistoryOperation, HistoryStatus, HistoryStep } from '../../src/sim/index.js';
+import { checkTransactions, formatHistory, parseHistory } from '../../src/testing/index.js';
+import type { HistoryOperation, HistoryStatus, HistoryStep } from '../../src/testing/index.js';
 
 const append = (k: string, v: string): HistoryStep => ({ op: 'append', k, v });
 const list = (k: string, ...v: readonly string[]): HistoryStep => ({ op: 'list', k, v });

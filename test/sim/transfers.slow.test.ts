@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { injectFaults } from './random-faults.js';
 
 const { KVORUM_SEED: only, KVORUM_SEEDS: count = 3 } = process.env;

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../src/client/index.js';
 import type { StoreRecord } from '../../src/kv/store.js';
-import type { TestCluster } from '../../src/sim/index.js';
+import type { TestCluster } from '../../src/testing/index.js';
 import { readStoredVersions } from '../../src/sim/run/store-history.js';
 
 export const raisedByMin = 2 ** 32;

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import { z } from 'zod';
 import type { Kvorum, TransactionScope } from '../../../src/client/index.js';
 import { Fatal, once, task } from '../../../src/kit/index.js';
-import type { ExploreWorld } from '../../../src/sim/index.js';
+import type { ExploreWorld } from '../../../src/testing/index.js';
 import { selectBug } from './support.js';
 import { closeOnSigterm, createApp, HttpError, send } from './web.js';
 import type { Service } from './world.js';

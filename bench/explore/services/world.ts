@@ -1,7 +1,7 @@
 // The interface between the sample services and the fault search that runs their scenarios.
 
 import type { Kvorum } from '../../../src/client/index.js';
-import type { Scenario } from '../../../src/sim/index.js';
+import type { Scenario } from '../../../src/testing/index.js';
 
 /** Runs a request on one instance, and retries it on another after a crash, a hang or a connection error. */
 export type Call<App> = <Result>(request: (app: App) => Result | Promise<Result>) => Promise<Result>;

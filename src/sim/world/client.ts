@@ -1,5 +1,5 @@
 // Creates a simulated client: a virtual process that runs the production client engine. Its owner (workloads/
-// or testing/client.ts) supplies the requests. Its clock is exact and its CPU time is zero, so only network
+// or testing/cluster/client.ts) supplies the requests. Its clock is exact and its CPU time is zero, so only network
 // faults and pauses affect it.
 
 import { ClientEngine } from '../../client/engine/engine.js';

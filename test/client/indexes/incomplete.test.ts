@@ -3,7 +3,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { platform } from '../../../src/client/links/platform.js';
-import { watchUnhandled, withCluster } from '../../sim/test-cluster-fixture.js';
+import { watchUnhandled, withCluster } from '../../testing/test-cluster-fixture.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
 watchUnhandled();

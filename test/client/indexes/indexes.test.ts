@@ -4,11 +4,11 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { ClientEngine } from '../../../src/client/engine/engine.js';
 import { ConflictError, type Kvorum } from '../../../src/client/index.js';
 import { log } from '../../../src/kit/index.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorOf } from '../../errors.js';
 import { iterations } from '../../iterations.js';
 import { setQuota } from '../../server/resources/set-quota.js';
-import { watchUnhandled } from '../../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../../testing/test-cluster-fixture.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
 watchUnhandled();

@@ -4,10 +4,10 @@ import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Kvorum, type Lock } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { errorOf } from '../../errors.js';
 import { iterations } from '../../iterations.js';
-import { watchUnhandled, withCluster } from '../../sim/test-cluster-fixture.js';
+import { watchUnhandled, withCluster } from '../../testing/test-cluster-fixture.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 
 watchUnhandled();

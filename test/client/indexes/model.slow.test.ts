@@ -4,7 +4,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import { iterations } from '../../iterations.js';
 import { idsOf, indexedUsers, plainUsers } from './fixture.js';
 

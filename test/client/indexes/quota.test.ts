@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { KvorumError } from '../../../src/client/index.js';
 import { log, task } from '../../../src/kit/index.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { setQuota } from '../../server/resources/set-quota.js';
 import { idsOf, indexedUsers, plainUsers, User } from './fixture.js';
 

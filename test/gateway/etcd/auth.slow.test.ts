@@ -1,7 +1,7 @@
 // etcd's Auth service through a follower, in virtual time.
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf, untilVirtual } from './harness.js';
 

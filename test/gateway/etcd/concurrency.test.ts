@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { EtcdCall } from '../../../src/gateway/etcd/service.js';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, statusOf, text, untilVirtual } from './harness.js';
 

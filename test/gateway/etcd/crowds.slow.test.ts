@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { ReadTurns } from '../../../src/server/api/read-turns.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
 

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { watchRequestAfter } from '../../../src/gateway/http/watch-queue.js';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, untilVirtual } from './harness.js';
 

@@ -18,7 +18,7 @@ import { EtcdCall, ChunkedResponse, type CallOptions, type ResponseStream } from
 import { createEtcdServer } from '../../../src/gateway/etcd/services.js';
 import type { Gateway } from '../../../src/gateway/gateway.js';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
-import type { TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import type { TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { backendOf } from '../backends.js';
 
 export type Given<Name extends MethodName> = MessageInit<(typeof methods)[Name]['request']>;

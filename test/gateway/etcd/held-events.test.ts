@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { PrincipalCaller } from '../../../src/gateway/local-callers.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import type { StreamData, StreamEnd } from '../../../src/wire/clients/responses.js';
 import { encodeWatchFrames } from '../../../src/wire/clients/watches.js';
 import { EtcdNode, type TestStream } from './harness.js';

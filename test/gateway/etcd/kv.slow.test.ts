@@ -3,7 +3,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
 import type { Query } from '../../../src/gateway/backend.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf, untilVirtual, type Given } from './harness.js';
 

@@ -6,7 +6,7 @@ import { mebibyte } from '../../../src/base/settings.js';
 import { inspectionMethod } from '../../../src/client/internal.js';
 import { engineBytesMax } from '../../../src/gateway/engine.js';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, statusOf, untilVirtual } from './harness.js';
 

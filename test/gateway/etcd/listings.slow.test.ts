@@ -3,7 +3,7 @@
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { KeyCache } from '../../../src/kv/key-cache.js';
-import { testCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { iterations } from '../../iterations.js';
 import { bytes, EtcdNode, statusOf, text, type Received } from './harness.js';
 

@@ -2,7 +2,7 @@
 
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { JsonGateway } from '../../../src/gateway/etcd/json/gateway.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, testSettings, untilVirtual } from './harness.js';
 

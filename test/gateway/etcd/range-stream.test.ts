@@ -1,7 +1,7 @@
 // etcd's RangeStream through a follower, in virtual time. Range is the reference for its results.
 
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, statusOf, type Given, type TestStream } from './harness.js';
 

@@ -13,7 +13,7 @@ import {
   testCluster,
   type KvorumClient,
   type TestCluster,
-} from '../../../src/sim/index.js';
+} from '../../../src/testing/index.js';
 import { injectFaults } from '../faults.js';
 import { counterKey, incrementUnderLock, keys, KvCaller, type Recording } from './simulation/callers.js';
 import { Connection } from './simulation/connection.js';

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { decodePeerFrames } from '../../../src/wire/peers/codec.js';
 import { followerOf } from '../backends.js';
 import { EtcdNode, pairs, untilVirtual, type Given, type Received, type TestStream } from './harness.js';

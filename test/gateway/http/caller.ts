@@ -5,7 +5,7 @@ import type { ApiRequest, ApiResponse } from '../../../src/base/http.js';
 import type { Backend } from '../../../src/gateway/backend.js';
 import { createHttpApi, type HttpApi } from '../../../src/gateway/http/api.js';
 import type { HttpConfig } from '../../../src/server/config/http.js';
-import { testCluster, type TestCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { backendOf, followerOf } from '../backends.js';
 import { contentToText, parseEvents, type Json, type ServerEvent } from './formats.js';
 

@@ -12,7 +12,7 @@ import { discoverKit } from '../../../src/kit/overview/discovery.js';
 import { findReadyWaiters, noReadyWaiters } from '../../../src/kit/overview/ready-waiters.js';
 import { measureKeyWaits } from '../../../src/kit/overview/waiting-age.js';
 import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
-import { testCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { wallStartMs } from '../../../src/sim/world/scheduler.js';
 import { compactAll } from '../../kit/faults.js';
 import { boom, never, overriding, skewed } from '../../kit/task/fixture.js';

@@ -2,7 +2,7 @@
 // Needs etcd in ETCD_BIN or on PATH: `npm run test:etcd`.
 
 import { afterAll, expect, test } from 'vitest';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { HashRng } from '../../../src/sim/world/hash-rng.js';
 import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';

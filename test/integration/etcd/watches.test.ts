@@ -4,7 +4,7 @@
 
 import { afterAll, expect, test } from 'vitest';
 import type { Watch, WatchOptions } from '../../../src/client/index.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { HashRng } from '../../../src/sim/world/hash-rng.js';
 import { cleanUpAll } from '../../e2e/processes.js';
 import { describeWithProgram } from '../programs.js';

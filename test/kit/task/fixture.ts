@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { Kvorum, Transaction, TransactionResult } from '../../../src/client/index.js';
 import { readNodeWallMs } from '../../../src/client/internal.js';
 import { task, type Handle, type RetryOptions, type Task, type TaskState } from '../../../src/kit/index.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 
 export type Cluster = Awaited<ReturnType<typeof testCluster>>;
 

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { Prng } from '../../../src/base/prng.js';
 import { KvorumError, type Kvorum } from '../../../src/client/index.js';
 import { task, type Running, type Task, type TaskHandler } from '../../../src/kit/index.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import { iterations } from '../../iterations.js';
 import { kitSeeds } from '../faults.js';
 import { skewed } from './fixture.js';

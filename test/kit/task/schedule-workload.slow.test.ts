@@ -4,7 +4,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../../src/kit/index.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { iterations } from '../../iterations.js';
 import { injectFaults, kitSeeds } from '../faults.js';
 

@@ -12,7 +12,7 @@ import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
 import { sweepMailboxes } from '../../../src/kit/task/stored/mailbox.js';
 import { parseTaskRecord, type TaskRecord } from '../../../src/kit/task/stored/records.js';
 import { TaskQueueClient } from '../../../src/kit/task/task.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import { injectFaults } from '../faults.js';
 import { skewed } from './fixture.js';
 

@@ -8,7 +8,7 @@ import type { KvorumError } from '../../../src/base/errors.js';
 import type { ClientEngine } from '../../../src/client/engine/engine.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../../src/client/engine/env.js';
 import { World } from '../../../src/sim/run/world.js';
-import { faultFreePlan } from '../../../src/sim/testing/plan.js';
+import { faultFreePlan } from '../../../src/testing/cluster/plan.js';
 import { createClientProcess, createClient } from '../../../src/sim/world/client.js';
 import { decodeServerFrames } from '../../../src/wire/clients/response-codec.js';
 import { encodeClientFrames } from '../../../src/wire/clients/request-codec.js';

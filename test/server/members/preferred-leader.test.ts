@@ -2,9 +2,9 @@
 
 import { expect, test } from 'vitest';
 import { statusLines } from '../../../src/cli/commands/status.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import type { Machine } from '../../../src/sim/world/machine/machine.js';
-import { watchUnhandled } from '../../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { metrics, type MetricSource } from '../../../src/server/observability/metrics.js';
 import { RecentElections } from '../../../src/server/observability/recent-elections.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 
 test('a lost leader counts on every voter, and neither the first election nor a transfer does', async () => {
   await using c = await testCluster();

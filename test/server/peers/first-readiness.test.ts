@@ -2,7 +2,7 @@
 
 import { expect, test, vi } from 'vitest';
 import type { ServerNode } from '../../../src/server/node.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 
 function nodeOf(c: TestCluster, name: string): ServerNode {
   return c.machines.find((machine) => machine.name === name)?.node ?? expect.fail(`${name} is down`);

@@ -6,10 +6,10 @@ import { checkFailureTolerance } from '../../../src/cli/doctor/cluster-checks.js
 import type { ClusterObservation } from '../../../src/cli/doctor/observation.js';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { metrics, type MetricSource } from '../../../src/server/observability/metrics.js';
-import { testCluster, type TestCluster } from '../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import type { Machine } from '../../../src/sim/world/machine/machine.js';
 import { errorOf } from '../../errors.js';
-import { watchUnhandled } from '../../sim/test-cluster-fixture.js';
+import { watchUnhandled } from '../../testing/test-cluster-fixture.js';
 
 watchUnhandled();
 

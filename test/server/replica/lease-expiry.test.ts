@@ -6,7 +6,7 @@ import { currentFormatSupport } from '../../../src/kv/format-level.js';
 import { defaultNodeConfig } from '../../../src/server/config/node-config.js';
 import { ExpiryProposer } from '../../../src/server/replica/expiry.js';
 import type { LoopInput } from '../../../src/server/replica/loop.js';
-import { testCluster } from '../../../src/sim/testing/test-cluster.js';
+import { testCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { VirtualTime } from '../../fake-time.js';
 
 const { heartbeatIntervalMs } = defaultNodeConfig.raft;

@@ -1,7 +1,7 @@
 // Gives the nodes of a test cluster a store quota, for which it has no option.
 
 import type { NodeConfig } from '../../../src/server/config/node-config.js';
-import type { TestCluster } from '../../../src/sim/index.js';
+import type { TestCluster } from '../../../src/testing/index.js';
 
 /** A machine keeps its configuration across restarts. */
 export function setQuota({ machines }: TestCluster, quotaBytes: number): void {

@@ -10,7 +10,7 @@ import { task } from '../../../src/kit/index.js';
 import { RequestService } from '../../../src/server/api/request-service.js';
 import { defaultNodeConfig } from '../../../src/server/config/node-config.js';
 import { StoreQuota } from '../../../src/server/resources/store-quota.js';
-import { testCluster } from '../../../src/sim/index.js';
+import { testCluster } from '../../../src/testing/index.js';
 import { encodeCommand } from '../../../src/wire/commands/command-codec.js';
 import { VirtualTime } from '../../fake-time.js';
 import { iterations } from '../../iterations.js';

@@ -32,7 +32,6 @@ export interface CommandOptions {
 }
 
 /** Unlike `import`, it does not pass a build through Vitest's transformations. */
-const requireModule = createRequire(import.meta.url);
 
 export class Run {
   readonly build: string;
@@ -80,8 +79,8 @@ export class Run {
   }
 
   /** Loads an entry point of the build. */
-  load(directory: 'client' | 'kit' | 'sim'): unknown {
-    return requireModule(join(this.build, 'dist', directory, 'index.js'));
+  load(entry: 'client' | 'kit' | 'testing'): unknown {
+    return createRequire(join(this.build, 'package.json'))(entry === 'client' ? 'kvorum' : `kvorum/${entry}`);
   }
 
   /** Without grants, the user is a root user. */

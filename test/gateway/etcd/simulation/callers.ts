@@ -1,7 +1,7 @@
 // Simulated etcd clients that read, write and lock. They record what they see for the checkers.
 
 import type { Message } from '../../../../src/gateway/etcd/proto/schema.js';
-import type { HistoryOperation, HistoryOutcome } from '../../../../src/sim/index.js';
+import type { HistoryOperation, HistoryOutcome } from '../../../../src/testing/index.js';
 import { bytes, text } from '../harness.js';
 import type { Connection, Server } from './connection.js';
 

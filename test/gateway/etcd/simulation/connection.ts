@@ -5,7 +5,7 @@ import type { Prng } from '../../../../src/base/prng.js';
 import type { Backend } from '../../../../src/gateway/backend.js';
 import { etcdErrors } from '../../../../src/gateway/etcd/errors.js';
 import type { MethodName } from '../../../../src/gateway/etcd/proto/methods.js';
-import type { TestCluster } from '../../../../src/sim/index.js';
+import type { TestCluster } from '../../../../src/testing/index.js';
 import { backendOf } from '../../backends.js';
 import { EtcdNode, type Given, type Received } from '../harness.js';
 

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { KvorumError, type Kvorum } from '../../../../src/client/index.js';
 import * as currentKit from '../../../../src/kit/index.js';
 import type { Handle, Task } from '../../../../src/kit/index.js';
-import { testCluster, type TestCluster } from '../../../../src/sim/index.js';
+import { testCluster, type TestCluster } from '../../../../src/testing/index.js';
 import { createHandler, OutsideService } from './handler.js';
 import { Model, type ModelTask, type ModelWorker } from './model.js';
 import { attemptTimeoutMs, workerQueues, type Program, type QueuePrefix, type WorkerPlan } from './scenario.js';

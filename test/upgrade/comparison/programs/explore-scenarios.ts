@@ -2,13 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Kvorum } from '../../../../src/client/index.js';
-import type * as Testing from '../../../../src/sim/index.js';
-import type { ExploreOptions, Scenario } from '../../../../src/sim/index.js';
+import type * as Testing from '../../../../src/testing/index.js';
+import type { ExploreOptions, Scenario } from '../../../../src/testing/index.js';
 
-const url = pathToFileURL(join(process.argv[2] ?? '', 'dist/sim/index.js'));
+const url = pathToFileURL(createRequire(join(process.argv[2] ?? '', 'package.json')).resolve('kvorum/testing'));
 const { explore, testCluster } = (await import(url.href)) as typeof Testing;
 
 const creditInTwoWrites = async (kv: Kvorum): Promise<void> => {

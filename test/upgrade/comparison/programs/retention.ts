@@ -1,7 +1,7 @@
 // A wrong retention of a log: setting it, trimming, and taking it back. Also automatic clean-up, and corrupt records.
 
 import { z } from 'zod';
-import type * as Testing from '../../../../src/sim/index.js';
+import type * as Testing from '../../../../src/testing/index.js';
 import { until } from '../../../waiting.js';
 import { repeat } from '../results.js';
 import type { Program, Run } from '../run.js';
@@ -11,7 +11,7 @@ const dayMs = 86_400_000;
 
 /** Counts the events, the events of streams and the finished tasks, half a day before and after they expire. */
 async function countInVirtualTime(run: Run): Promise<number[][]> {
-  await using cluster = await (run.load('sim') as typeof Testing).testCluster({ nodes: 1, seed: 1 });
+  await using cluster = await (run.load('testing') as typeof Testing).testCluster({ nodes: 1, seed: 1 });
   const kv = cluster.client();
   const orders = ordersOf(run, kv);
   const mails = run.kit.task(kv, 'mails/', { input: z.number(), keepMs: dayMs });

@@ -1,0 +1,128 @@
+// The simulated cluster of one run, and the loop that runs its events.
+
+import { assert, assertDefined } from '../../../base/assert.js';
+import type { ClientEnv, ClientNetworkHandler } from '../../../client/engine/env.js';
+import { firstClientOrdinal, World } from '../../../sim/run/world.js';
+import { violationError } from '../../cluster/check.js';
+import { faultFreePlan } from '../../cluster/plan.js';
+import { createClientProcess } from '../../../sim/world/client.js';
+import type { Machine } from '../../../sim/world/machine/machine.js';
+import { wallStartMs } from '../../../sim/world/scheduler.js';
+import { reclaimExitCode } from '../globals/exit-code.js';
+import { Host, type HostEvents } from '../globals/host.js';
+import type { RunPlan } from '../plan.js';
+
+/** Captured at load time, so that neither a test's fake timers nor the virtual ones stop the simulation. */
+const realSetImmediate = globalThis.setImmediate;
+
+const bootstrapUsMax = 30_000_000;
+/** The one-way delay between a host and the nodes that it is not next to. */
+const distantLatencyUs = 400;
+
+export type Route = readonly [from: string, to: string];
+
+/**
+ * Resolves after all promise callbacks that are ready have run. Node runs the second immediate as soon as the callbacks
+ * of the first are done, so no other code sees the exit code that a host has borrowed in between.
+ */
+export function nextRealTick(): Promise<void> {
+  return new Promise((resolve) => {
+    realSetImmediate(resolve);
+    realSetImmediate(reclaimExitCode);
+  });
+}
+
+export class Cluster {
+  readonly world: World;
+  /** The nodes that were followers when the scenario began. */
+  readonly followers: readonly string[];
+  private readonly startUs: number;
+
+  /** Returns once all nodes know the leader. */
+  constructor({ seed, nodes }: RunPlan) {
+    const plan = faultFreePlan(seed, nodes);
+    this.world = new World({ ...plan, knobs: { ...plan.knobs, productionHistory: true } }, 'words');
+    const { machines, scheduler } = this.world;
+    while (!machines.every(({ node }) => node?.raft?.leaderId !== undefined)) {
+      assert(this.world.step(bootstrapUsMax) !== undefined, 'the simulated cluster elected no leader');
+    }
+    this.followers = machines.filter((machine) => machine !== this.leader).map(({ name }) => name);
+    this.startUs = scheduler.nowUs;
+  }
+
+  /** Virtual milliseconds since the scenario began. */
+  get nowMs(): number {
+    return (this.world.scheduler.nowUs - this.startUs) / 1_000;
+  }
+
+  get leader(): Machine | undefined {
+    return this.world.machines.find(({ isUp, node }) => isUp && node?.raft?.role === 'leader');
+  }
+
+  get nodeNames(): string[] {
+    return this.world.machines.map(({ name }) => name);
+  }
+
+  /** Runs events up to the next one that may have run the user's code. Returns false if none is due by `untilMs`. */
+  runUntilHostEvent(untilMs: number): boolean {
+    const { world } = this;
+    for (;;) {
+      const event = world.step(this.startUs + Math.ceil(untilMs * 1_000));
+      if (world.violations.list.length > 0) {
+        throw violationError(world.violations.list, world.plan.seed, world.trace.recentLines);
+      }
+      if (event === undefined) return false;
+      if (event !== 'escaped' && (event.process?.ordinal ?? 0) >= firstClientOrdinal) return true;
+    }
+  }
+
+  /** Creates a host, and the environment of its client, whose callbacks all run as that host's code. */
+  createHost(name: string, events: HostEvents, handler: () => ClientNetworkHandler): { host: Host; env: ClientEnv } {
+    const { scheduler, network, plan } = this.world;
+    const hostHandler: ClientNetworkHandler = {
+      onOpen: (link) => host.run(() => handler().onOpen(link)),
+      onMessage: (link, message) => host.run(() => handler().onMessage(link, message)),
+      onClosed: (link, reason) => host.run(() => handler().onClosed(link, reason)),
+    };
+    const { process, env } = createClientProcess(
+      scheduler,
+      network,
+      plan.seed,
+      name,
+      firstClientOrdinal,
+      () => hostHandler,
+    );
+    process.wallOffsetMs = wallStartMs;
+    const host = new Host(process, events);
+    const timers: ClientEnv['timers'] = {
+      set: (delayMs, callback) => host.setTimer(delayMs, callback),
+      clear: (handle) => host.clearTimer(handle),
+      defer: (callback) => process.timers.defer(() => host.run(callback)),
+    };
+    return { host, env: { ...env, timers } };
+  }
+
+  /** Creates a host that has no client. */
+  createPlainHost(name: string, events: HostEvents): Host {
+    return this.createHost(name, events, () => assertDefined<ClientNetworkHandler>(undefined, 'a client')).host;
+  }
+
+  /** Puts a host next to one follower, which then serves its watches and nearest reads, so that lag has a known victim. */
+  placeNearFollower(hostName: string, position: number): void {
+    if (this.followers.length === 0) return;
+    const { network } = this.world;
+    const near = assertDefined(this.followers[position % this.followers.length], 'a follower');
+    const distant = this.nodeNames.filter((node) => node !== near);
+    for (const [from, to] of routesBetween(hostName, distant)) {
+      network.routeBetween(from, to).conditions = { ...network.conditions, latencyUsMin: distantLatencyUs };
+    }
+  }
+}
+
+/** Both directions between a host and each of the others. */
+export function routesBetween(hostName: string, others: readonly string[]): Route[] {
+  return others.flatMap((other): Route[] => [
+    [hostName, other],
+    [other, hostName],
+  ]);
+}

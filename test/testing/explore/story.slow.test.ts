@@ -1,0 +1,132 @@
+// The story keeps the requests and the parts of values that show the cause.
+
+import assert from 'node:assert/strict';
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import { task } from '../../../src/kit/index.js';
+import type { Scenario } from '../../../src/testing/index.js';
+import { failureOf, only, replayOf } from './searches.js';
+
+const staleCache: Scenario = async (world) => {
+  await world.kv.put('prices/tea', '4');
+  const call = world.service('shop', (kv) => {
+    const mails = task(kv, 'mails/', { input: z.string() });
+    mails.work(async (to, { tx }) => tx.put(`sent/${to}`, ''));
+    return {
+      async label() {
+        if (!(await kv.get('labels/1'))) await kv.put('labels/1', `${(await kv.get('prices/tea'))?.text()} euros`);
+        return (await kv.get('labels/1'))?.text();
+      },
+      reprice: () => kv.batch([{ put: 'prices/tea', value: '5' }, { delete: 'labels/1' }]),
+      mail: (to: string) => kv.withLock(`locks/${to}`, () => mails.start(to)),
+    };
+  });
+  await Promise.all([
+    call((shop) => shop.label()),
+    world.kv.clock.sleep(50).then(() => call((shop) => shop.reprice())),
+  ]);
+  for (const to of ['ada', 'bob', 'cyd', 'dan', 'eve', 'fay']) await call((shop) => shop.mail(to));
+  await world.settle();
+  assert.ok((await call((shop) => shop.label())) === '5 euros', 'the lock on the task is in the queue');
+};
+
+test("the keys of a race come before the kit's work, and an option shows all of it", async () => {
+  const error = await failureOf(staleCache, only('slow'));
+  expect(error.message).toMatch(/get prices\/tea → 4[^]*put prices\/tea = 5[^]*put labels\/1 = 4[^]*get labels\/1 → 4/);
+  expect(error.message).toContain('less related lines are left out; the option fullStory: true shows them');
+  const { message } = await failureOf(staleCache, { replay: replayOf(error), fullStory: true });
+  expect(message.match(/release the lock/g)).toHaveLength(6);
+  expect(message).not.toContain('left out');
+});
+
+test('equal reads of two source lines are both shown, and those of a loop once', async () => {
+  const { message } = await failureOf(async ({ kv }) => {
+    for (let count = 0; count < 3; count++) await kv.get('k');
+    assert.ok(await kv.get('k'));
+  });
+  expect(message.match(/get k → nothing/g)).toHaveLength(2);
+});
+
+test('a transaction whose nested conditions fail is not called ok', async () => {
+  const { message } = await failureOf(async ({ kv }) => {
+    const claim = { compare: [{ key: 'k', exists: false }], success: [{ put: 'k', value: 'mine' }] };
+    for (let count = 0; count < 2; count++) await kv.txn({ success: [{ transaction: claim }] });
+    assert.fail('the end');
+  });
+  expect(message).toMatch(/put k = mine → ok[^]*put k = mine → condition failed/);
+});
+
+test('a worker that closes is not said to register, and the full story has whole responses', async () => {
+  const text = 'x'.repeat(300);
+  const scenario: Scenario = async (world) => {
+    const call = world.service(
+      'mail',
+      (kv) => {
+        const mails = task(kv, 'mails/', { input: z.string() });
+        const worker = mails.work(() => kv.clock.sleep(100));
+        return {
+          async send() {
+            await mails.start('ada');
+            await kv.clock.sleep(50);
+            await worker.close();
+            return { text };
+          },
+        };
+      },
+      { instances: 1 },
+    );
+    await call((mail) => mail.send());
+    await world.settle();
+    assert.fail('the end');
+  };
+  const { message } = await failureOf(scenario, { fullStory: true });
+  expect(message).toContain('stop taking tasks in mails/');
+  expect(message).toContain(`responds with { text: '${text}' }`);
+});
+
+test('a dead letter is shown, however many writes the run has', async () => {
+  const { message } = await failureOf(async (world) => {
+    const call = world.service('mail', (kv) => {
+      const mails = task(kv, 'mails/', { input: z.string(), attempts: 1 });
+      mails.work(() => assert.fail('no such address')).on('error', () => undefined);
+      return { send: () => mails.start('ada', { id: 'welcome' }) };
+    });
+    await call((mail) => mail.send());
+    await world.settle();
+    for (let count = 1; count <= 40; count++) await world.kv.put('k', 'x'.repeat(count));
+    assert.ok(!(await world.kv.get('k')));
+  });
+  expect(message).toMatch(/give up task welcome as a dead letter[^]*less related lines are left out/);
+});
+
+/** The story's lines about a key that gets these values in turn. */
+async function linesAbout(values: readonly (string | Uint8Array)[], fullStory = false): Promise<string[]> {
+  const scenario: Scenario = async ({ kv }) => {
+    for (const value of values) await kv.put('k', value);
+    expect(await kv.get('k')).toBeUndefined();
+  };
+  const { message } = await failureOf(scenario, { fullStory });
+  return [...message.matchAll(/scenario {2}(?:put k = (.*) → ok|get k → (.*?)) {2}\(/g)].map(
+    ([, put, got]) => put ?? got ?? '',
+  );
+}
+
+const padding = 'x'.repeat(5_000);
+
+test('a long JSON value shows the fields that change', async () => {
+  const user = (fields: object) => JSON.stringify({ before: padding, ...fields, after: padding });
+  const values = [{ address: { city: 'Rome' } }, { address: { city: 'Oslo' }, tags: ['new'] }].map(user);
+  expect(await linesAbout(values)).toEqual([
+    '{address.city: "Rome", tags[0]: none, …}',
+    '{address.city: "Rome" → "Oslo", tags[0]: none → "new", …}',
+    '{address.city: "Oslo", tags[0]: "new", …}',
+  ]);
+});
+
+test('other long values show where they differ, and never look the same', async () => {
+  const texts = ['paid', 'void'].map((state) => `${'x'.repeat(60)} ${state} ${'x'.repeat(60)}`);
+  expect((await linesAbout(texts)).map((line) => /paid|void/.exec(line)?.[0])).toEqual(['paid', 'void', 'void']);
+  expect((await linesAbout(texts, true)).slice(0, 2)).toEqual(texts);
+  const binary = await linesAbout([Uint8Array.of(0xff, 1), Uint8Array.of(0xff, 2)]);
+  expect(binary).toEqual(['(2 bytes)', '(2 bytes) [variant 2]', '(2 bytes) [variant 2]']);
+});
