@@ -3,7 +3,7 @@
 
 import type { Revision } from '../kv/commands.js';
 import type { Backup } from './backups/types.js';
-import type { ClientClock } from './clock-types.js';
+import type { ClientClock } from './runtime/clock-types.js';
 import type { SchemaInput, SchemaValue, StandardSchema } from './collections/schema.js';
 import type { Collection } from './collections/types.js';
 import type { ClientEvents } from './engine/env.js';

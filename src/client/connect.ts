@@ -11,16 +11,16 @@ import {
   stopListening,
   submitAbortable,
   checkSignalAcceptsListener,
-} from './abort-signals.js';
+} from './calls/abort-signals.js';
 import * as check from './arguments.js';
-import { connectError } from './call-errors.js';
-import { createCallbackCheck } from './callbacks.js';
+import { connectError } from './calls/call-errors.js';
+import { createCallbackCheck } from './calls/callbacks.js';
 import { KvorumClient } from './client.js';
 import { ClientEngine } from './engine/engine.js';
 import type { ClientEnv, ClientNetwork } from './engine/env.js';
 import { defaultCallTimeoutMs, resolveLimits } from './engine/limits.js';
-import { withEnvironment } from './environment.js';
-import { IdleExitEngine } from './idle-exit.js';
+import { withEnvironment } from './runtime/environment.js';
+import { IdleExitEngine } from './runtime/idle-exit.js';
 import type { EngineCallback, EngineGet } from './engine/requests.js';
 import { ensureMaskingWorks } from './links/masking-fallback.js';
 import { platform } from './links/platform.js';

@@ -5,11 +5,11 @@ export { KvorumError, type ErrorCode, type KvorumErrorOptions, type Outcome } fr
 export type { BackupHeader, SalvageSummary } from '../backup/header.js';
 export type { Backup } from './backups/types.js';
 export { KvorumClient } from './client.js';
-export type { ClientClock } from './clock-types.js';
+export type { ClientClock } from './runtime/clock-types.js';
 export { connect } from './connect.js';
 export { Entry } from './entry.js';
-export { ConflictError } from './errors.js';
-export { keyAfter, prefixEnd } from './key-order.js';
+export { ConflictError } from './calls/errors.js';
+export { keyAfter, prefixEnd } from './keys/key-order.js';
 export type { Codec, CodecName } from './collections/codecs.js';
 export type { CollectionEntry } from './collections/entry.js';
 export type { SchemaInput, SchemaIssue, SchemaResult, SchemaValue, StandardSchema } from './collections/schema.js';
@@ -58,7 +58,7 @@ export type {
   UpdateFunction,
   Watches,
 } from './api.js';
-export { makeEntry } from './make-entry.js';
+export { makeEntry } from './keys/make-entry.js';
 export type {
   BackupOptions,
   BarrierOptions,
@@ -111,7 +111,7 @@ export type * from './access/types.js';
 export type { ClusterMember, Members } from './members/types.js';
 export type { Job, Leader, LeadFunction, Lock, LockedFunction, Queue, Term } from './recipes/types.js';
 export type { ChangesPage, LiveChanges, LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from './watch/types.js';
-export type { RequestTrace } from './tracing.js';
+export type { RequestTrace } from './calls/tracing.js';
 export type { Change, Difference, UndoResult } from './history/types.js';
 export type {
   AppendStep,

@@ -1,7 +1,7 @@
 // The internal entry point of the client: all that the kit and the gateway use beyond the public API of
 // `client/index.ts`. The package does not export it.
 
-export { isAborted, cancelOnAbort, abortReason, stopListening, submitAbortable } from './abort-signals.js';
+export { isAborted, cancelOnAbort, abortReason, stopListening, submitAbortable } from './calls/abort-signals.js';
 export { readNodeWallMs } from './access/access.js';
 export { hasReadRights } from './access/read-rights.js';
 export {
@@ -17,11 +17,11 @@ export {
   checkTimeout,
   checkTtl,
 } from './arguments.js';
-export { formatKey } from './call-errors.js';
-export { warnOfCallbacks } from './callbacks.js';
+export { formatKey } from './calls/call-errors.js';
+export { warnOfCallbacks } from './calls/callbacks.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
-export { hasVersionMarker } from './version-header.js';
+export { hasVersionMarker } from './keys/version-header.js';
 export type { Connection } from './engine/connection.js';
 export { ClientEngine, type RequestSubmitter } from './engine/engine.js';
 export type { ClientNetwork, ClientNetworkHandler, LinkId } from './engine/env.js';
@@ -37,22 +37,22 @@ export {
   type StreamRequest,
 } from './engine/streams.js';
 export { findTransactionLimitError } from './engine/transaction-limits.js';
-export { outcomeToJson, statusToJson } from './json.js';
-export { nextKey, remainingRange } from './key-order.js';
+export { outcomeToJson, statusToJson } from './keys/json.js';
+export { nextKey, remainingRange } from './keys/key-order.js';
 export { deferRevokeUntil } from './leases/holders.js';
 export { platform } from './links/platform.js';
 export { CredentialSource, readCredentials, type PemInput, type TlsCredentials } from './links/tls-credentials.js';
 export { TlsDial } from './links/tls.js';
-export { listenersMax } from './listeners.js';
+export { listenersMax } from './runtime/listeners.js';
 export type { BytesLike } from './options.js';
 export { markHolders } from './recipes/holders.js';
 export { checkMode, type ContenderMode } from './recipes/modes.js';
 export { parseContenders, type Contender } from './recipes/wait-queue.js';
-export { sharedWeakMap } from './shared-state.js';
+export { sharedWeakMap } from './runtime/shared-state.js';
 export { neverSettles } from './transactions/attempt.js';
 export { requireScopeControl, scopeControl, type DetachedCommit, type ScopeControl } from './transactions/control.js';
 export { parseRangeStep, toTransactionOperation, type StepKind } from './transactions/operations.js';
 export { readClusterUsage, usageToJson } from './usage/cluster-usage.js';
 export { inspectionMethod } from './usage/inspection.js';
-export { WaitScope } from './wait-scope.js';
-export { conditionOption } from './undefined-conditions.js';
+export { WaitScope } from './calls/wait-scope.js';
+export { conditionOption } from './calls/undefined-conditions.js';

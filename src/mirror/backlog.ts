@@ -2,7 +2,7 @@
 // merged into one step that holds the last value of each key, so the mirror keeps up even when writes are
 // slow. A step never contains only part of a revision.
 
-import { allowLargeValue } from '../client/copied-value.js';
+import { allowLargeValue } from '../client/keys/copied-value.js';
 import type { Entry, WatchBatch, WriteStep } from '../client/index.js';
 import { recordKey } from './record.js';
 

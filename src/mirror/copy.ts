@@ -2,7 +2,7 @@
 // target, and deletes for keys that only the target has. Source and target are read together in key order, so
 // memory is bounded and the copy can resume after any key.
 
-import { allowLargeValue } from '../client/copied-value.js';
+import { allowLargeValue } from '../client/keys/copied-value.js';
 import type { MirroredEntry, MirrorWrite } from './mirrored-keys.js';
 
 export interface CopyBatch {

@@ -2,7 +2,7 @@
 // since its state was read. Otherwise the states are read again, so a write of another client is never overwritten.
 
 import type { ByteString } from '../base/bytes.js';
-import { nextKey } from '../client/key-order.js';
+import { nextKey } from '../client/keys/key-order.js';
 import { KvorumError } from '../client/index.js';
 import { kvLimits, type Compare, type Revision, type TransactionStep } from '../kv/commands.js';
 import { growthBytesOf, type Decision, type PlannedKey, type RevertRules } from './decision.js';

@@ -1,7 +1,7 @@
 // The limits of a user on one node: rates, connections and streams.
 
 import { expect, onTestFinished, test } from 'vitest';
-import { connectError } from '../../src/client/call-errors.js';
+import { connectError } from '../../src/client/calls/call-errors.js';
 import type { AccessUserLimits, KvorumError } from '../../src/client/index.js';
 import { ConnectionSlots } from '../../src/gateway/etcd/auth/connection-slots.js';
 import { watchRequestAfter } from '../../src/gateway/http/watch-queue.js';

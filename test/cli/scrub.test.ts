@@ -5,7 +5,7 @@ import { nodesToScrub } from '../../src/cli/commands/scrub.js';
 import type { ClientEngine } from '../../src/client/engine/engine.js';
 import type { StreamReader } from '../../src/client/engine/streams.js';
 import { KvorumError, type NodeReport } from '../../src/client/index.js';
-import { scrubNode } from '../../src/client/scrub.js';
+import { scrubNode } from '../../src/client/status/scrub.js';
 
 const node = (id: string, more: Partial<NodeReport> = {}): NodeReport => ({
   id,

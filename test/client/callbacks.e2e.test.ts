@@ -3,7 +3,7 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import { createCallbackCheck } from '../../src/client/callbacks.js';
+import { createCallbackCheck } from '../../src/client/calls/callbacks.js';
 import { connect } from '../../src/client/index.js';
 import { withCluster } from '../testing/test-cluster-fixture.js';
 

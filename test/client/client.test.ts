@@ -9,7 +9,7 @@ import { checkEndpoints } from '../../src/client/arguments.js';
 import { KvorumClient } from '../../src/client/client.js';
 import { connect } from '../../src/client/connect.js';
 import { Entry } from '../../src/client/entry.js';
-import { ConflictError } from '../../src/client/errors.js';
+import { ConflictError } from '../../src/client/calls/errors.js';
 import { defaultClientLimits } from '../../src/client/engine/limits.js';
 import { Harness } from './harness.js';
 

@@ -1,7 +1,7 @@
 // `connect` without endpoints takes them, and its certificates, from the environment.
 
 import { afterEach, expect, test, vi } from 'vitest';
-import { withEnvironment } from '../../src/client/environment.js';
+import { withEnvironment } from '../../src/client/runtime/environment.js';
 import { connect, type ConnectOptions } from '../../src/client/index.js';
 
 const endpoints = { KVORUM_ENDPOINTS: ' a:1, wss://b:2,\r' };

@@ -6,7 +6,7 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { inspect } from 'node:util';
 import { WebSocketServer } from 'ws';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { withKeyContext } from '../../src/client/call-errors.js';
+import { withKeyContext } from '../../src/client/calls/call-errors.js';
 import { refusalError } from '../../src/client/engine/failures.js';
 import type { ConflictError } from '../../src/client/index.js';
 import { connect, type Entry } from '../../src/client/index.js';

@@ -3,7 +3,7 @@
 // public client.
 
 import { KvorumError } from '../../src/base/errors.js';
-import type { Cancellable } from '../../src/client/abort-signals.js';
+import type { Cancellable } from '../../src/client/calls/abort-signals.js';
 import { ClientEngine } from '../../src/client/engine/engine.js';
 import type { ClientLimits } from '../../src/client/engine/limits.js';
 import type { EngineRequest, EngineResult } from '../../src/client/engine/requests.js';

@@ -4,7 +4,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Lock, type LockOptions, type Term } from '../../src/client/index.js';
 import { WaitQueue } from '../../src/client/recipes/wait-queue.js';
-import { WaitScope } from '../../src/client/wait-scope.js';
+import { WaitScope } from '../../src/client/calls/wait-scope.js';
 import { errorOf } from '../errors.js';
 import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 

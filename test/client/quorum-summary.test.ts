@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { checkFailureTolerance } from '../../src/cli/doctor/cluster-checks.js';
 import type { ClusterObservation } from '../../src/cli/doctor/observation.js';
-import { summarizeQuorum, type NodeHealthReport } from '../../src/client/quorum-summary.js';
+import { summarizeQuorum, type NodeHealthReport } from '../../src/client/status/quorum-summary.js';
 
 const ids = ['n1', 'n2', 'n3'];
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PagedRange } from '../../src/client/range.js';
+import { PagedRange } from '../../src/client/keys/range.js';
 
 test('an aborted range ends at once, not at the end of its page', async () => {
   const record = { value: new Uint8Array(0), createRevision: 1, modRevision: 1, version: 1, leaseId: 0 };

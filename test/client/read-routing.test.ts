@@ -4,7 +4,7 @@
 
 import { expect, test } from 'vitest';
 import type { ReadOptions } from '../../src/client/options.js';
-import { buildGet } from '../../src/client/read-requests.js';
+import { buildGet } from '../../src/client/keys/read-requests.js';
 import type { ClusterNode } from './fake-cluster.js';
 import { Harness } from './harness.js';
 

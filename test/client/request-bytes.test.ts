@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { toRequestBytes } from '../../src/client/request-bytes.js';
+import { toRequestBytes } from '../../src/client/calls/request-bytes.js';
 import { log, task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/testing/index.js';
 

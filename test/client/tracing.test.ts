@@ -7,9 +7,9 @@ import { context, SpanKind, SpanStatusCode, type Tracer } from '@opentelemetry/a
 import { BasicTracerProvider, InMemorySpanExporter, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
-import { withCallContext } from '../../src/client/call-errors.js';
+import { withCallContext } from '../../src/client/calls/call-errors.js';
 import type { RequestTrace } from '../../src/client/index.js';
-import { isTraced, traceRequest } from '../../src/client/tracing.js';
+import { isTraced, traceRequest } from '../../src/client/calls/tracing.js';
 import { contextManager } from '../context-manager.js';
 import { withNode } from '../kit/log-fixture.js';
 

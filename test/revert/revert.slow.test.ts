@@ -1,7 +1,7 @@
 // The plan and the writes of `kvorum revert`, in a simulated cluster. The command itself is in test/cli/commands/revert.e2e.test.ts.
 
 import { describe, expect, test } from 'vitest';
-import { allowLargeValue } from '../../src/client/copied-value.js';
+import { allowLargeValue } from '../../src/client/keys/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { log, once, service } from '../../src/kit/index.js';
 import { spansOfPrefixes } from '../../src/revert/plan.js';

@@ -2,7 +2,7 @@
 // earlier unhandled errors are still reported.
 
 import { describe, expect, test } from 'vitest';
-import { PagedRange } from '../../src/client/range.js';
+import { PagedRange } from '../../src/client/keys/range.js';
 import { testCluster } from '../../src/testing/index.js';
 import { errorOf } from '../errors.js';
 import { realTime, watchUnhandled } from './test-cluster-fixture.js';

@@ -1,6 +1,6 @@
 // Calls that need a format level. Each must be rejected below that level, and work at or above it.
 
-import { allowLargeValue } from '../../src/client/copied-value.js';
+import { allowLargeValue } from '../../src/client/keys/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { kvLimits } from '../../src/kv/commands.js';
 import { commandLevels } from '../../src/kv/format-level.js';

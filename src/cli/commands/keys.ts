@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
-import { conditionOption } from '../../client/undefined-conditions.js';
+import { conditionOption } from '../../client/calls/undefined-conditions.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';

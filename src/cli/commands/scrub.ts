@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { KvorumError, type KvorumClient, type NodeReport } from '../../client/index.js';
 import { findMemberByName } from '../../client/members/names.js';
-import { scrubMethod } from '../../client/scrub.js';
+import { scrubMethod } from '../../client/status/scrub.js';
 import { escapeControls } from '../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';

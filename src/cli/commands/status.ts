@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import type { ClusterStatus, NodeReport } from '../../client/index.js';
-import { statusToJson } from '../../client/json.js';
+import { statusToJson } from '../../client/keys/json.js';
 import { escapeControls } from '../../base/escapes.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';

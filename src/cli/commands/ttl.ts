@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { escapeKey, parseKey } from '../../base/escapes.js';
-import { conditionOption } from '../../client/undefined-conditions.js';
+import { conditionOption } from '../../client/calls/undefined-conditions.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import {

@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
 import type { TransactionOutcome } from '../../client/index.js';
-import { outcomeToJson } from '../../client/json.js';
+import { outcomeToJson } from '../../client/keys/json.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { escapeKey } from '../../base/escapes.js';
 import { checkKey, checkValue } from '../../client/arguments.js';
-import { allowLargeValue } from '../../client/copied-value.js';
+import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
 import type { EtcdSource } from './source.js';

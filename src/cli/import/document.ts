@@ -2,7 +2,7 @@
 
 import { decodeFileText } from '../../base/text.js';
 import { checkKey, checkValue } from '../../client/arguments.js';
-import { allowLargeValue } from '../../client/copied-value.js';
+import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 import type { NumberedLine } from '../import/entry-lines.js';
 import { UsageError } from '../terminal/exit-codes.js';

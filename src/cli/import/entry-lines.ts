@@ -3,7 +3,7 @@
 
 import { Buffer } from 'node:buffer';
 import { checkKey, checkValue } from '../../client/arguments.js';
-import { allowLargeValue } from '../../client/copied-value.js';
+import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 
 export interface EntryLine {

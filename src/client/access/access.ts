@@ -12,15 +12,15 @@ import { kvLimits, type ChangeAccessOperation, type KeySpan } from '../../kv/com
 import type { AccessPage } from '../../wire/clients/responses.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
-import { withCallContext } from '../call-errors.js';
-import { warnOfCallbacks } from '../callbacks.js';
-import type { ClientClock } from '../clock-types.js';
+import { withCallContext } from '../calls/call-errors.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
+import type { ClientClock } from '../runtime/clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
-import { readFieldsAtRevision } from '../read-requests.js';
-import { warnOfUndefinedCondition } from '../undefined-conditions.js';
-import { timeLeftMs } from '../wait-scope.js';
+import { readFieldsAtRevision } from '../keys/read-requests.js';
+import { warnOfUndefinedCondition } from '../calls/undefined-conditions.js';
+import { timeLeftMs } from '../calls/wait-scope.js';
 import * as given from './arguments.js';
 import { diffDefinitions, parseDefinitions } from './difference.js';
 import type {

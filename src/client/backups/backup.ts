@@ -8,7 +8,7 @@ import { decodeHeader, type BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
 import { backupTopic, encodeBackupRequest } from '../../wire/clients/backups.js';
 import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
-import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
 import { checkBooleanOption, checkSignal, checkTimeout } from '../arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { StreamHandle } from '../engine/streams.js';
@@ -17,7 +17,7 @@ import type { BackupOptions } from '../options.js';
 import { doneResult, PendingReads } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
 import { VerifiedBackup } from './verified-backup.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 /** The flow-control window: bytes in flight or unread. It may be exceeded by one frame. */
 const flowControlWindowBytes = 4 * 1_048_576;

@@ -4,8 +4,8 @@
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { warnOfCallbacks } from '../callbacks.js';
-import { defineInspectFields } from '../printable.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
+import { defineInspectFields } from '../calls/printable.js';
 import { doneResult } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
 

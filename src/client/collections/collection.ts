@@ -5,10 +5,10 @@
 import { fromByteString, prefixEnd, toBytes, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import * as check from '../arguments.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
-import type { KeyRange } from '../key-order.js';
+import type { KeyRange } from '../keys/key-order.js';
 import type { Kvorum } from '../api.js';
 import type {
   CallOptions,

@@ -1,7 +1,7 @@
 // The part of `update` inside a transaction that plain and indexed collections share.
 
 import * as check from '../arguments.js';
-import { withKeyContext } from '../call-errors.js';
+import { withKeyContext } from '../calls/call-errors.js';
 import { Entry } from '../entry.js';
 import type { UpdateOptions } from '../options.js';
 import { requireScopeControl } from '../transactions/control.js';

@@ -2,7 +2,7 @@
 // decoded values.
 
 import type { Revision } from '../../kv/commands.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { Entry } from '../entry.js';
 import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
@@ -17,7 +17,7 @@ import type {
   CollectionWatch,
   WithCollectionEvents,
 } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 type EntryConverter<Value> = (stored: Entry) => CollectionEntry<Value>;
 

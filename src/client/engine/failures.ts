@@ -83,7 +83,7 @@ export function pendingLimitError(
 
 /**
  * An `OVERLOADED` error without stack frames. An overloaded client refuses most of its writes, and capturing a stack
- * costs more than sending a write. The public call adds the caller's stack (call-errors.ts).
+ * costs more than sending a write. The public call adds the caller's stack (calls/call-errors.ts).
  */
 export function refusalError(message: string, options: KvorumErrorOptions): KvorumError {
   const { stackTraceLimit } = Error;

@@ -6,11 +6,11 @@ import type { DeleteOperation, PutOperation, Revision, TransactionOperation } fr
 import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
 import type { LeaseTime, TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
-import { responseOrThrow, previousEntryReadError } from '../call-errors.js';
+import { responseOrThrow, previousEntryReadError } from '../calls/call-errors.js';
 import type { EngineResponses, EngineRequest, RequestKind } from '../engine/requests.js';
 import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
-import { buildGetAtRevision, readFieldsAtRevision, buildReadFields } from '../read-requests.js';
+import { buildGetAtRevision, readFieldsAtRevision, buildReadFields } from '../keys/read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
 
 /** The client's functions for sending requests. */

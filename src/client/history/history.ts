@@ -15,7 +15,7 @@ import {
 import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
 import type { ChangesResponse, GetResponse, LeaseTime, TransactionResponse } from '../../wire/clients/responses.js';
 import { subRevisionMax, wireLimits } from '../../wire/limits.js';
-import { formatKey } from '../call-errors.js';
+import { formatKey } from '../calls/call-errors.js';
 import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
 import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';

@@ -4,7 +4,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { LeaseId } from '../../kv/commands.js';
 import type { LeaseState } from '../options.js';
-import { sharedWeakMap } from '../shared-state.js';
+import { sharedWeakMap } from '../runtime/shared-state.js';
 
 export interface HeldLock {
   readonly name: string;

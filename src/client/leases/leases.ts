@@ -7,18 +7,18 @@ import { KvorumError } from '../../base/errors.js';
 import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../kv/commands.js';
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
-import { isAborted, cancelOnAbort, stopListening } from '../abort-signals.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { isAborted, cancelOnAbort, stopListening } from '../calls/abort-signals.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
-import { WaitScope, timeLeftMs } from '../wait-scope.js';
+import { WaitScope, timeLeftMs } from '../calls/wait-scope.js';
 import { endSubscriptions } from '../watch/subscription.js';
 import { RunningLockCallbacks } from './holders.js';
 import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 interface LeaseKeysQuery {
   readonly leaseId: LeaseId;

@@ -3,14 +3,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
 import type { Timer } from '../engine/timer-queue.js';
 import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { RenewableLease, LeaseRenewer } from './renewer.js';
 import type { Lease } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 /** The requests and callbacks that a lease needs. */
 export interface LeaseCalls {

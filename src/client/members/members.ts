@@ -1,11 +1,11 @@
 // Implements `kv.members`: lists and changes members through the leader. Every request is idempotent, because
 // a new leader reports success for a change that has already been made.
 
-import { warnOfCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
-import { timeLeftMs } from '../wait-scope.js';
+import { timeLeftMs } from '../calls/wait-scope.js';
 import { resolveMemberId, resolveReplacedMemberId } from './names.js';
 import type { ClusterMember, Members } from './types.js';
 

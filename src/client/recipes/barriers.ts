@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../api.js';
 import type { LeaseState, WatchPosition } from '../options.js';
-import type { WaitScope } from '../wait-scope.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
 import { parseContenders, readWaitQueue, type WaitQueueState } from './wait-queue.js';

@@ -3,12 +3,12 @@
 // the current leader.
 
 import { KvorumError } from '../../base/errors.js';
-import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Kvorum } from '../api.js';
 import type { RunningLockCallbacks } from '../leases/holders.js';
 import type { BytesLike, WatchPosition } from '../options.js';
-import { WaitScope } from '../wait-scope.js';
+import { WaitScope } from '../calls/wait-scope.js';
 import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
 import { parseContenders, readWaitQueue, type Contender } from './wait-queue.js';

@@ -1,7 +1,7 @@
 // Serializes the tasks of one client that use the same lock key. It provides one in-memory FIFO mutex per
 // name.
 
-import type { WaitScope } from '../wait-scope.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 
 export class LocalMutex {
   /** The waiters for each name that is locked. */

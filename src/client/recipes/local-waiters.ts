@@ -3,7 +3,7 @@
 // have acquired the lock or given up.
 
 import type { Revision } from '../../kv/commands.js';
-import type { WaitScope } from '../wait-scope.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 import { checkMode, modesConflict, permitCount, type ContenderMode } from './modes.js';
 
 export interface LocalWaiter {

@@ -10,7 +10,7 @@ import type { OpenLease } from '../leases/open-lease.js';
 import { isTimeoutOrUnavailable } from '../leases/ttl-keys.js';
 import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
-import { WaitScope } from '../wait-scope.js';
+import { WaitScope } from '../calls/wait-scope.js';
 import { WaitQueue, tryReadWaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
 import { LocalWaiters } from './local-waiters.js';
 import { permitCount, type LockMode, type ContenderMode } from './modes.js';

@@ -3,15 +3,15 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { cancelOnAbort, stopListening } from '../abort-signals.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { cancelOnAbort, stopListening } from '../calls/abort-signals.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
-import { WaitScope } from '../wait-scope.js';
+import { WaitScope } from '../calls/wait-scope.js';
 import type { WaitQueue } from './wait-queue.js';
 import type { Lock } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 const defaultReleaseTimeoutMs = 10_000;
 /** Stands in for the "released" error, which takes 30 µs to create and is rarely read. */

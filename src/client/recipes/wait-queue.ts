@@ -11,7 +11,7 @@ import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
 import type { Kvorum } from '../api.js';
 import type { BytesLike, LeaseState, RangeOptions } from '../options.js';
-import type { WaitScope } from '../wait-scope.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 import type { PutStep, Transaction } from '../transactions/types.js';
 import { isOutcomeUnknown, noTimeout, retryTxn } from './retry-txn.js';
 

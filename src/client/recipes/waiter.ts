@@ -12,7 +12,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import type { WaitScope } from '../wait-scope.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 import type { Step, TransactionOutcome } from '../transactions/types.js';
 import { nextOrStall } from '../watch/stalls.js';
 import { readContendersBetween, readContendersBeforeRevision } from './earlier-contenders.js';

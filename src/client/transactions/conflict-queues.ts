@@ -6,8 +6,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { ByteString } from '../../base/bytes.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { KeyWaiters } from '../key-waiters.js';
-import type { WaitScope } from '../wait-scope.js';
+import { KeyWaiters } from '../calls/key-waiters.js';
+import type { WaitScope } from '../calls/wait-scope.js';
 
 /** Further transactions retry without a permit. */
 const waitersMax = 10_000;

@@ -4,13 +4,13 @@
 
 import { exponentialBackoffMs } from '../../base/backoff.js';
 import type { ByteString } from '../../base/bytes.js';
-import { formatKey, withConflictCount } from '../call-errors.js';
-import { sleepRandom } from '../clock.js';
+import { formatKey, withConflictCount } from '../calls/call-errors.js';
+import { sleepRandom } from '../runtime/clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { limitScope } from '../key-waiters.js';
+import { limitScope } from '../calls/key-waiters.js';
 import { platform } from '../links/platform.js';
-import { WaitScope } from '../wait-scope.js';
+import { WaitScope } from '../calls/wait-scope.js';
 import { TransactionAttempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
 import type { ConflictQueues, QueuePermit } from './conflict-queues.js';
 import { recordOutsideWrites } from './outside-writes.js';

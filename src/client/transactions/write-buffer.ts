@@ -4,7 +4,7 @@
 import { toByteString, toBytes, type ByteString } from '../../base/bytes.js';
 import type { Compare, TransactionStep } from '../../kv/commands.js';
 import * as check from '../arguments.js';
-import { formatKey } from '../call-errors.js';
+import { formatKey } from '../calls/call-errors.js';
 import type { Expiry } from './ttl-steps.js';
 
 export type BufferedWrite =

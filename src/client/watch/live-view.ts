@@ -6,9 +6,9 @@
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
 import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTimeout } from '../arguments.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
 import { platform } from '../links/platform.js';
@@ -16,7 +16,7 @@ import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 type PreviousEntries = ReadonlyMap<ByteString, Entry | undefined>;
 

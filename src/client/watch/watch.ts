@@ -3,14 +3,14 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { isAborted, cancelOnAbort, abortReason, stopListening } from '../abort-signals.js';
-import { warnOfCallbacks } from '../callbacks.js';
+import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
-import { defineInspectFields } from '../printable.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 export class OpenWatch implements Watch {
   readonly #engine: ClientEngine;

@@ -1,8 +1,8 @@
 // The clocks that a test cluster's clients show as `kv.clock`, which `skip` moves ahead. The engines keep their own
 // clocks: after a jump they would assume that the machine was suspended, and give up their leases.
 
-import type { ClientClock } from '../../client/clock-types.js';
-import { createClientClock } from '../../client/clock.js';
+import type { ClientClock } from '../../client/runtime/clock-types.js';
+import { createClientClock } from '../../client/runtime/clock.js';
 import type { ClientEngine } from '../../client/engine/engine.js';
 
 export class ApplicationClocks {

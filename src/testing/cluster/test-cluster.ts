@@ -24,7 +24,7 @@ import { hasSettled } from './readiness.js';
 import { disposedError, PendingCalls, VirtualTime } from './time.js';
 import { ageTtlLeases, hasExpiredDueLeases, type TtlAgingContext } from './ttl-aging.js';
 import { firstClientOrdinal, World } from '../../sim/run/world.js';
-import { defineInspectFields } from '../../client/printable.js';
+import { defineInspectFields } from '../../client/calls/printable.js';
 
 /** How long `testCluster` waits for the bootstrap, which takes a fraction of this time. */
 const bootstrapTimeoutMs = 10_000;

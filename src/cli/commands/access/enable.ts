@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvorumClient } from '../../../client/index.js';
 import { Deadline } from '../../deadline.js';
-import { conditionOption } from '../../../client/undefined-conditions.js';
+import { conditionOption } from '../../../client/calls/undefined-conditions.js';
 import { withClient } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import type { AccessChangeFlags } from './shared.js';

@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
-import { conditionOption } from '../../../client/undefined-conditions.js';
+import { conditionOption } from '../../../client/calls/undefined-conditions.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
 import {
   addClientFlags,

@@ -4,8 +4,8 @@ import { assertDefined } from '../../../base/assert.js';
 import type { Condition, Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import * as check from '../../arguments.js';
-import { conflictError } from '../../call-errors.js';
-import { warnOfCallbacks } from '../../callbacks.js';
+import { conflictError } from '../../calls/call-errors.js';
+import { warnOfCallbacks } from '../../calls/callbacks.js';
 import { Entry } from '../../entry.js';
 import type {
   CallOptions,

@@ -3,7 +3,7 @@
 import { prefixEnd, type ByteString } from '../../../base/bytes.js';
 import type { Revision } from '../../../kv/commands.js';
 import * as check from '../../arguments.js';
-import { remainingRange, type KeyRange } from '../../key-order.js';
+import { remainingRange, type KeyRange } from '../../keys/key-order.js';
 import { optionNames, type ReadOptions } from '../../options.js';
 import type { IndexLayout } from './layout.js';
 import { encodePart, encodeParts } from './tuple.js';

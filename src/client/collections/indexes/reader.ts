@@ -5,7 +5,7 @@ import { fromByteString, toByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
 import type { Entry } from '../../entry.js';
-import { remainingRange } from '../../key-order.js';
+import { remainingRange } from '../../keys/key-order.js';
 import type { CollectionEntry } from '../entry.js';
 import type { DeclaredIndex } from './layout.js';
 import { encodeCursor, type IndexQuery } from './query-arguments.js';

@@ -1,7 +1,7 @@
 // Makes the error of an indexed write name the call and its record, as that of a plain write does.
 
 import { KvorumError } from '../../../base/errors.js';
-import { withKeyContext } from '../../call-errors.js';
+import { withKeyContext } from '../../calls/call-errors.js';
 import type { QueuedWrite } from './write-queues.js';
 
 const transactionOperations: readonly unknown[] = ['transact', 'transaction', 'readTransaction'];

@@ -2,7 +2,7 @@
 // a busy record from queuing up. A change of the TTL passes its turn on once it has begun. And after a write that has
 // changed nothing, the waiting ones are tried out together, because they will probably change nothing either.
 
-import { KeyWaiters } from '../../key-waiters.js';
+import { KeyWaiters } from '../../calls/key-waiters.js';
 
 export type TtlChange = 'set' | 'remove';
 

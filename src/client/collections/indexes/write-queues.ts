@@ -4,13 +4,13 @@
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
-import { withKeyContext } from '../../call-errors.js';
+import { withKeyContext } from '../../calls/call-errors.js';
 import type { ClientEngine } from '../../engine/engine.js';
 import { queuedUpdateCallsMax } from '../../engine/limits.js';
 import { refusalError } from '../../engine/failures.js';
-import { waitForTurn, type KeyWaiters } from '../../key-waiters.js';
+import { waitForTurn, type KeyWaiters } from '../../calls/key-waiters.js';
 import type { CallOptions } from '../../options.js';
-import { timeLeftMs } from '../../wait-scope.js';
+import { timeLeftMs } from '../../calls/wait-scope.js';
 import { WriteQueue, type DryRun, type DryRunCount, type TtlChange } from './write-queue.js';
 
 export interface QueuedWrite extends CallOptions {

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
-import { withKeyContext } from '../../call-errors.js';
+import { withKeyContext } from '../../calls/call-errors.js';
 import type { Entry } from '../../entry.js';
 import { findScopeControl, requireScopeControl } from '../../transactions/control.js';
 import type { PutExpiry, TransactionScope } from '../../transactions/types.js';

@@ -9,7 +9,7 @@ import type { ClientEngine } from '../../engine/engine.js';
 import type { Entry } from '../../entry.js';
 import type { Kvorum } from '../../api.js';
 import type { LeaseState } from '../../options.js';
-import type { WaitScope } from '../../wait-scope.js';
+import type { WaitScope } from '../../calls/wait-scope.js';
 import type { Step, Transaction } from '../../transactions/types.js';
 import { nextOrStall } from '../../watch/stalls.js';
 import { retryTxn } from '../retry-txn.js';

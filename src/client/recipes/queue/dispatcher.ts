@@ -7,7 +7,7 @@ import type { Timer } from '../../engine/timer-queue.js';
 import type { Kvorum } from '../../api.js';
 import type { OpenLease } from '../../leases/open-lease.js';
 import { isTimeoutOrUnavailable } from '../../leases/ttl-keys.js';
-import { WaitScope } from '../../wait-scope.js';
+import { WaitScope } from '../../calls/wait-scope.js';
 import { Claimer, type Claim } from './claimer.js';
 import { OpenJob } from './job.js';
 import type { QueueKeys } from './keys.js';

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
-import { warnOfCallbacks } from '../../callbacks.js';
+import { warnOfCallbacks } from '../../calls/callbacks.js';
 import type { Entry } from '../../entry.js';
 import type { Kvorum } from '../../api.js';
 import type { LeaseState, WriteOptions } from '../../options.js';

@@ -5,9 +5,9 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
-import { warnOfCallbacks } from '../../callbacks.js';
+import { warnOfCallbacks } from '../../calls/callbacks.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
-import type { WaitScope } from '../../wait-scope.js';
+import type { WaitScope } from '../../calls/wait-scope.js';
 import { commitWithoutResults } from '../retry-txn.js';
 import type { Job, Queue } from '../types.js';
 import type { JobDispatcher } from './dispatcher.js';

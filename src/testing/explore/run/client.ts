@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumClient } from '../../../client/client.js';
-import type { ClientClock } from '../../../client/clock-types.js';
+import type { ClientClock } from '../../../client/runtime/clock-types.js';
 import { ClientEngine } from '../../../client/engine/engine.js';
 import type { ClientEnv } from '../../../client/engine/env.js';
 import type { PendingRequest } from '../../../client/engine/pending-request.js';

@@ -1,15 +1,15 @@
 // Builds the errors that client calls throw. Each error is created after the public method has awaited its
 // response, so that the stack trace leads to the caller and a successful call does not pay for capturing one.
 
-import { fromByteString, type ByteString } from '../base/bytes.js';
-import { isErrorCode, KvorumError } from '../base/errors.js';
-import type { ClientOperation, Revision } from '../kv/commands.js';
-import type { WriteResponse } from '../wire/clients/responses.js';
-import type { EngineRequest, EngineResult, EngineWrite } from './engine/requests.js';
-import { operationTraits } from './engine/requests.js';
-import { Entry } from './entry.js';
+import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { isErrorCode, KvorumError } from '../../base/errors.js';
+import type { ClientOperation, Revision } from '../../kv/commands.js';
+import type { WriteResponse } from '../../wire/clients/responses.js';
+import type { EngineRequest, EngineResult, EngineWrite } from '../engine/requests.js';
+import { operationTraits } from '../engine/requests.js';
+import { Entry } from '../entry.js';
 import { ConflictError } from './errors.js';
-import { isFinalRejection, refusalError } from './engine/failures.js';
+import { isFinalRejection, refusalError } from '../engine/failures.js';
 
 export interface CallContext {
   readonly operation: string;

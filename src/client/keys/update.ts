@@ -8,19 +8,19 @@
 // twice polls with reads, which need no disk, until the key has been stable for about the duration of a
 // write.
 
-import { copyBytes, type ByteString } from '../base/bytes.js';
-import { KvorumError } from '../base/errors.js';
-import type { KeyRecord, LeaseId, PutOperation } from '../kv/commands.js';
-import type { GetResponse, WriteResponse } from '../wire/clients/responses.js';
-import { sleepRandom } from './clock.js';
-import * as check from './arguments.js';
-import { withConflictCount, withUpdateContext } from './call-errors.js';
-import type { ClientEngine } from './engine/engine.js';
-import { refusalError } from './engine/failures.js';
-import { idleUpdateQueuesMax, queuedUpdateCallsMax } from './engine/limits.js';
-import { Entry } from './entry.js';
-import { KeyWaiters, waitForTurn } from './key-waiters.js';
-import type { UpdateFunction } from './api.js';
+import { copyBytes, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { KeyRecord, LeaseId, PutOperation } from '../../kv/commands.js';
+import type { GetResponse, WriteResponse } from '../../wire/clients/responses.js';
+import { sleepRandom } from '../runtime/clock.js';
+import * as check from '../arguments.js';
+import { withConflictCount, withUpdateContext } from '../calls/call-errors.js';
+import type { ClientEngine } from '../engine/engine.js';
+import { refusalError } from '../engine/failures.js';
+import { idleUpdateQueuesMax, queuedUpdateCallsMax } from '../engine/limits.js';
+import { Entry } from '../entry.js';
+import { KeyWaiters, waitForTurn } from '../calls/key-waiters.js';
+import type { UpdateFunction } from '../api.js';
 
 export interface UpdateCall {
   readonly key: ByteString;

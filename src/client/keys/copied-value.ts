@@ -1,7 +1,7 @@
 // Lets `kvorum import` and `kvorum mirror` copy values that an etcd client stored, which may be larger than
 // the native API's value limit. It is not part of the public API.
 
-import { kvLimits } from '../kv/commands.js';
+import { kvLimits } from '../../kv/commands.js';
 
 const allowedLargeValues = new WeakSet<object>();
 

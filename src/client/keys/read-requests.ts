@@ -1,10 +1,10 @@
 // Builds read requests, either from a call's options or for a known revision.
 
-import type { ByteString } from '../base/bytes.js';
-import type { Revision } from '../kv/commands.js';
-import * as check from './arguments.js';
-import type { EngineGet, ReadFrom } from './engine/requests.js';
-import { optionNames, type ReadOptions } from './options.js';
+import type { ByteString } from '../../base/bytes.js';
+import type { Revision } from '../../kv/commands.js';
+import * as check from '../arguments.js';
+import type { EngineGet, ReadFrom } from '../engine/requests.js';
+import { optionNames, type ReadOptions } from '../options.js';
 
 /**
  * Like `checkOptions`, for the options of a get. The general check reads and stores each field by a computed name,

@@ -2,16 +2,16 @@
 // of the first one, whichever node serves them and however long the read takes, so no entry is skipped or
 // repeated.
 
-import { KvorumError } from '../base/errors.js';
-import type { RangeResponse } from '../wire/clients/responses.js';
-import { isAborted, abortReason } from './abort-signals.js';
-import { warnOfCallbacks } from './callbacks.js';
-import { Entry } from './entry.js';
-import type { Revision } from '../kv/commands.js';
-import type { EngineRange } from './engine/requests.js';
+import { KvorumError } from '../../base/errors.js';
+import type { RangeResponse } from '../../wire/clients/responses.js';
+import { isAborted, abortReason } from '../calls/abort-signals.js';
+import { warnOfCallbacks } from '../calls/callbacks.js';
+import { Entry } from '../entry.js';
+import type { Revision } from '../../kv/commands.js';
+import type { EngineRange } from '../engine/requests.js';
 import { remainingRange } from './key-order.js';
-import type { EntryRange } from './api.js';
-import { defineInspectFields } from './printable.js';
+import type { EntryRange } from '../api.js';
+import { defineInspectFields } from '../calls/printable.js';
 
 /** The range to read. `limit` counts entries across all pages. */
 export type RangeQuery = EngineRange;

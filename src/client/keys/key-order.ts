@@ -1,11 +1,11 @@
 // Computes the successor of a key or prefix. Keys have a maximum length, so the successor is not always the
 // key plus a zero byte: for a key of maximum length it is the first key that does not have it as a prefix.
 
-import { toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../base/bytes.js';
-import { KvorumError } from '../base/errors.js';
-import { checkRangeBound, checkKey } from './arguments.js';
-import { storeLimits } from './engine/limits.js';
-import type { BytesLike } from './options.js';
+import { toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import { checkRangeBound, checkKey } from '../arguments.js';
+import { storeLimits } from '../engine/limits.js';
+import type { BytesLike } from '../options.js';
 
 export interface KeyRange {
   readonly start: ByteString;

@@ -2,10 +2,10 @@
 // lost lease. Ending the scope does not stop the awaited operation: the code that started it must clean it
 // up.
 
-import { KvorumError } from '../base/errors.js';
+import { KvorumError } from '../../base/errors.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from './abort-signals.js';
-import type { ClientEngine } from './engine/engine.js';
-import { timeoutMsMax } from '../wire/limits.js';
+import type { ClientEngine } from '../engine/engine.js';
+import { timeoutMsMax } from '../../wire/limits.js';
 
 export class WaitScope {
   readonly #cleanups: (() => void)[] = [];

@@ -2,9 +2,9 @@
 // so a listener may call or close the client. A listener's exception affects neither the engine nor other
 // listeners.
 
-import { KvorumError } from '../base/errors.js';
-import type { ClientEvent, ClientEvents } from './engine/env.js';
-import { platform } from './links/platform.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ClientEvent, ClientEvents } from '../engine/env.js';
+import { platform } from '../links/platform.js';
 
 type EventName = keyof ClientEvents;
 type Listener = (event: never) => unknown;

@@ -2,9 +2,9 @@
 // service may pass one signal to thousands of calls, and Node warns above ten listeners. An exception from a
 // signal's own methods must never reach a socket handler.
 
-import { KvorumError } from '../base/errors.js';
-import type { RequestSubmitter } from './engine/engine.js';
-import type { EngineCallback, EngineRequest } from './engine/requests.js';
+import { KvorumError } from '../../base/errors.js';
+import type { RequestSubmitter } from '../engine/engine.js';
+import type { EngineCallback, EngineRequest } from '../engine/requests.js';
 
 /** An operation that a signal can cancel. */
 export interface Cancellable {

@@ -1,9 +1,9 @@
 // Derives the quorum fields of the cluster status from the responses of the nodes.
 
-import type { StatusResponse } from '../wire/clients/responses.js';
-import type { NodeHealth } from '../wire/clients/status.js';
+import type { StatusResponse } from '../../wire/clients/responses.js';
+import type { NodeHealth } from '../../wire/clients/status.js';
 import { findShortageKind, listWarnings, type SpaceFields } from './older-warnings.js';
-import type { ClusterStatus } from './options.js';
+import type { ClusterStatus } from '../options.js';
 
 export interface NodeHealthReport extends Pick<StatusResponse, 'status' | 'warnings' | 'spaceShortageKind'> {
   readonly health: NodeHealth;

@@ -1,8 +1,8 @@
 // The wait of a call for its turn on a key, behind other calls of the same client. Updates, indexed writes and conflicting
 // transactions share it. Each of them decides who may wait, and who goes next.
 
-import { KvorumError } from '../base/errors.js';
-import type { ClientEngine } from './engine/engine.js';
+import { KvorumError } from '../../base/errors.js';
+import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from './wait-scope.js';
 
 /** The waiters of one key, in the order of their turns. */

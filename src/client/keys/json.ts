@@ -1,8 +1,8 @@
 // The JSON forms of results that both the command line and the HTTP API return. A missing value is `null`.
 
-import type { Entry } from './entry.js';
-import type { ClusterStatus } from './options.js';
-import type { StepResult, TransactionOutcome } from './transactions/types.js';
+import type { Entry } from '../entry.js';
+import type { ClusterStatus } from '../options.js';
+import type { StepResult, TransactionOutcome } from '../transactions/types.js';
 
 type Json = Record<string, unknown>;
 

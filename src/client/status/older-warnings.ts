@@ -1,8 +1,8 @@
 // Nodes up to 0.8.0 report their warnings only as text. This file recovers the kinds that decide something from the
 // wording of those releases. A newer node sends the kinds, and its text is never read.
 
-import type { NodeWarning, SpaceShortageKind } from '../wire/clients/warnings.js';
-import type { NodeReport } from './options.js';
+import type { NodeWarning, SpaceShortageKind } from '../../wire/clients/warnings.js';
+import type { NodeReport } from '../options.js';
 
 /** A warning of any release. The kind is `undefined` for text of an older node that decides nothing. */
 export type ClassifiedWarning = NodeWarning | { readonly kind: undefined; readonly message: string };

@@ -2,13 +2,13 @@
 // keys and deletes up to the last of them. Each part is atomic but the whole is not, so a failure midway
 // reports how many keys were deleted.
 
-import type { ByteString } from '../base/bytes.js';
-import { KvorumError } from '../base/errors.js';
-import type { DeleteRangeOperation } from '../kv/commands.js';
-import type { RangeResponse, WriteResponse } from '../wire/clients/responses.js';
-import type { DeleteResult } from './options.js';
+import type { ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
+import type { DeleteRangeOperation } from '../../kv/commands.js';
+import type { RangeResponse, WriteResponse } from '../../wire/clients/responses.js';
+import type { DeleteResult } from '../options.js';
 import { nextKey } from './key-order.js';
-import type { EngineRange } from './engine/requests.js';
+import type { EngineRange } from '../engine/requests.js';
 
 export interface RangeDeleteContext {
   /** The clock for `timeoutMs`. */

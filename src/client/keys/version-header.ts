@@ -1,6 +1,6 @@
 // The header that precedes a collection's values from schema version 2 on: a marker, and one byte with the version.
 
-import { concatBytes, toByteString, toBytes } from '../base/bytes.js';
+import { concatBytes, toByteString, toBytes } from '../../base/bytes.js';
 
 /**
  * The prefix of stored values of version 2 and above. One version byte follows it. No JSON, protobuf or

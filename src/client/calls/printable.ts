@@ -1,7 +1,7 @@
 // Makes public objects show their fields in `JSON.stringify` and `console.log`. Both skip getters and private
 // fields, which hold most of the state of these objects.
 
-import { asBuffer } from '../base/bytes.js';
+import { asBuffer } from '../../base/bytes.js';
 
 type Fields = Record<string, unknown>;
 type InspectValue = (value: unknown, options: object) => string;

@@ -1,8 +1,8 @@
 // Error classes that carry more than a code. They extend `KvorumError`, so `KvorumError.is` works for them.
 // They contain no logic: `engine/retry-policy.ts` and `engine/failures.ts` decide what an error means.
 
-import { KvorumError, type KvorumErrorOptions } from '../base/errors.js';
-import type { Entry } from './entry.js';
+import { KvorumError, type KvorumErrorOptions } from '../../base/errors.js';
+import type { Entry } from '../entry.js';
 
 /**
  * The CONFLICT error of a write whose `ifRevision` or `ifAbsent` condition did not hold. Nothing was changed.

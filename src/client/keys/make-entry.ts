@@ -1,8 +1,8 @@
 // Creates entries for fakes of the client in application tests.
 
-import { checkKey, checkValue } from './arguments.js';
-import { Entry } from './entry.js';
-import type { BytesLike } from './options.js';
+import { checkKey, checkValue } from '../arguments.js';
+import { Entry } from '../entry.js';
+import type { BytesLike } from '../options.js';
 
 /**
  * Creates an entry like those from `get`, for faking `Keys` in a test. `createRevision` and `version` default

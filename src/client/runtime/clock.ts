@@ -1,12 +1,12 @@
 // The client's time, timers and randomness. Code that takes them from here instead of from globals runs
 // unchanged, and reproducibly, in the virtual time of `kvorum/testing`.
 
-import { KvorumError } from '../base/errors.js';
-import { timeoutMsMax } from '../wire/limits.js';
-import * as check from './arguments.js';
+import { KvorumError } from '../../base/errors.js';
+import { timeoutMsMax } from '../../wire/limits.js';
+import * as check from '../arguments.js';
 import type { ClientClock } from './clock-types.js';
-import type { ClientEngine } from './engine/engine.js';
-import { WaitScope } from './wait-scope.js';
+import type { ClientEngine } from '../engine/engine.js';
+import { WaitScope } from '../calls/wait-scope.js';
 
 const randomBytesMax = 65_536;
 

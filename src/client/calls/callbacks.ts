@@ -1,7 +1,7 @@
 // Reports a callback that is passed to a method that takes none. JavaScript drops extra arguments, so a call such as
 // `kv.watch({ prefix }, onChange)` never calls it.
 
-import { platform } from './links/platform.js';
+import { platform } from '../links/platform.js';
 
 type Method = (this: unknown, ...args: unknown[]) => unknown;
 

@@ -2,9 +2,9 @@
 // identify the operation and its keys. They never contain values, passwords or tokens.
 
 import { tracingChannel } from 'node:diagnostics_channel';
-import { KvorumError } from '../base/errors.js';
+import { KvorumError } from '../../base/errors.js';
 import { withTraceContext, conflictError, callContext } from './call-errors.js';
-import type { EngineRequest, EngineResult } from './engine/requests.js';
+import type { EngineRequest, EngineResult } from '../engine/requests.js';
 
 /** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
 export interface RequestTrace {

@@ -1,11 +1,11 @@
 // The engine for `allowExitOnIdle`, which lets the process exit while the client is idle. Its sockets and
 // timers are unreferenced, and one referenced timer holds the process open while any call is in flight.
 
-import { timeoutMsMax } from '../wire/limits.js';
-import { ClientEngine, type EngineOptions } from './engine/engine.js';
-import type { ClientEnv } from './engine/env.js';
-import type { EngineCallback, EngineRequest } from './engine/requests.js';
-import { platform } from './links/platform.js';
+import { timeoutMsMax } from '../../wire/limits.js';
+import { ClientEngine, type EngineOptions } from '../engine/engine.js';
+import type { ClientEnv } from '../engine/env.js';
+import type { EngineCallback, EngineRequest } from '../engine/requests.js';
+import { platform } from '../links/platform.js';
 
 export class IdleExitEngine extends ClientEngine {
   readonly #keepAliveTimer = platform.setTimeout(() => undefined, timeoutMsMax).unref();

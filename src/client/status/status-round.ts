@@ -1,11 +1,11 @@
 // Requests the status of every member under one deadline, and decides how long to wait for a silent one: until the
 // deadline while the responses allow no verdict on the cluster, and otherwise for one attempt.
 
-import { KvorumError } from '../base/errors.js';
-import { describePendingLookup } from '../base/host-lookup.js';
-import type { StatusResponse } from '../wire/clients/responses.js';
-import type { ClientEngine } from './engine/engine.js';
-import type { EngineStatus } from './engine/requests.js';
+import { KvorumError } from '../../base/errors.js';
+import { describePendingLookup } from '../../base/host-lookup.js';
+import type { StatusResponse } from '../../wire/clients/responses.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { EngineStatus } from '../engine/requests.js';
 import { summarizeQuorum } from './quorum-summary.js';
 
 const attemptTimeoutMs = 2_000;

@@ -2,7 +2,7 @@
 // returns it, takes microseconds to create and to collect. Buffer's pool is no alternative, because an application can
 // reach it through any small Buffer, and could change a value before it is sent. No byte of a block is used twice.
 
-import { copyBytes, toBytes } from '../base/bytes.js';
+import { copyBytes, toBytes } from '../../base/bytes.js';
 
 const blockBytes = 8_192;
 const pooledBytesMax = blockBytes / 2;

@@ -1,9 +1,9 @@
 // Implements the client side of `kvorum scrub`: asks one node to check its stored data for corruption, and
 // reports the progress until the check ends.
 
-import { KvorumError } from '../base/errors.js';
-import { decodeScrubReport, scrubTopic, type ScrubReport } from '../wire/clients/scrubs.js';
-import type { ClientEngine } from './engine/engine.js';
+import { KvorumError } from '../../base/errors.js';
+import { decodeScrubReport, scrubTopic, type ScrubReport } from '../../wire/clients/scrubs.js';
+import type { ClientEngine } from '../engine/engine.js';
 
 export type { ScrubReport };
 

@@ -1,8 +1,8 @@
 // Implements reads at revision 0, which a store reports before its first write. On the wire, 0 means the latest
 // revision, so the client discards what the node has found. The request is still sent, so that its errors apply.
 
-import { KvorumError } from '../base/errors.js';
-import type { EngineResult } from './engine/requests.js';
+import { KvorumError } from '../../base/errors.js';
+import type { EngineResult } from '../engine/requests.js';
 
 export function asOfEmptyStore<Result extends EngineResult>(response: Result | KvorumError): Result | KvorumError {
   if (response instanceof KvorumError) return response;

@@ -1,8 +1,8 @@
 // Reads the options of `connect` from environment variables when it has no endpoints. The command line uses
 // the same variables. An empty variable counts as unset.
 
-import * as check from './arguments.js';
-import type { ConnectOptions } from './options.js';
+import * as check from '../arguments.js';
+import type { ConnectOptions } from '../options.js';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -2,11 +2,11 @@
 // treated as an error, unless no node responds and this client is denied access. The responses are from
 // slightly different times, so the result is not linearizable.
 
-import { KvorumError } from '../base/errors.js';
-import type { NodeHealth, NodePlacement, NodeStatus } from '../wire/clients/status.js';
-import type { ClientEngine } from './engine/engine.js';
-import type { ClusterStatus, NodeReport } from './options.js';
-import { isFinalRejection } from './engine/failures.js';
+import { KvorumError } from '../../base/errors.js';
+import type { NodeHealth, NodePlacement, NodeStatus } from '../../wire/clients/status.js';
+import type { ClientEngine } from '../engine/engine.js';
+import type { ClusterStatus, NodeReport } from '../options.js';
+import { isFinalRejection } from '../engine/failures.js';
 import { summarizeQuorum, type NodeHealthReport } from './quorum-summary.js';
 import { StatusRound, type SendStatusRequest } from './status-round.js';
 

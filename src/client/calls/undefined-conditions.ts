@@ -1,7 +1,7 @@
 // Warns of a condition on a revision or version that is given as `undefined`, as in `ifRevision: entry?.modRevision` for a
 // missing key. It counts as no condition, on which programs may rely, so it cannot be refused.
 
-import { platform } from './links/platform.js';
+import { platform } from '../links/platform.js';
 
 /** The messages are made of the names of calls and fields, so there are few. */
 const reportedMessages = new Set<string>();
