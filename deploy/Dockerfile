@@ -1,5 +1,5 @@
 # Build from the root of the installed package, or of a clone after `npm ci` or `npm run build`:
-#   docker build --file deploy/Dockerfile --tag kvorum:0.9.0 .
+#   docker build --file deploy/Dockerfile --tag kvorum:0.10.0 .
 ARG NODE_IMAGE=node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS application
