@@ -35,6 +35,6 @@ pages_of() {
     systemd) printf '%s\n' docs/operations/{deploy,membership,offsite}.md ;;
     kubernetes) echo docs/operations/kubernetes.md ;;
     package-managers | toolchains) printf '%s\n' docs/getting-started/installation.md docs/guides/recipes.md ;;
-    node-* | tarball) printf '%s\n' '*.md' docs ;;
+    tarball) printf '%s\n' '*.md' docs ;;
   esac
 }

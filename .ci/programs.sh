@@ -17,11 +17,6 @@ use_node() {
   conda_install "node-$1" "nodejs=$1" && PATH=$programs/node-$1/bin:$PATH
 }
 
-# with_node VERSION COMMAND...: runs one command with that version of Node.
-with_node() (
-  use_node "$1" && echo "on Node $(node --version)" && "${@:2}"
-)
-
 # sudo resets the environment, so the settings of a proxy are passed on by name.
 as_root() {
   if [ "$(id -u)" = 0 ]; then "$@"; else sudo --preserve-env=http_proxy,https_proxy,no_proxy "$@"; fi

@@ -1,4 +1,4 @@
-# Shared by .ci/run and .ci/release: runs named stages on Node 24 and reports on them. The calling script lists its
+# Shared by .ci/run and .ci/release: runs named stages on Node 26 and reports on them. The calling script lists its
 # stages in `stages`, those that run only by name in `optional_stages`, and defines a function `stage_<name>` for each.
 
 set -uo pipefail
@@ -24,7 +24,7 @@ select_stages() {
     exit 2
   done
   if [ $# -gt 0 ]; then selected=("$@"); else selected=("${stages[@]}"); fi
-  use_node 24 || exit 1
+  use_node 26 || exit 1
 }
 
 is_selected() { [[ " ${selected[*]} " == *" $1 "* ]]; }
@@ -53,11 +53,6 @@ report_to() { report=(--reporter=dot --reporter=json --outputFile.json="$scratch
 vitest_run() {
   report_to "$1"
   npx vitest run "${report[@]}" "${@:2}" 2>&1 | tee "$scratch/$1.log"
-}
-
-# test_node_internals VERSION: the tests of the code that relies on Node's internals, listed in docs/internals/maintenance.md.
-test_node_internals() {
-  with_node "$1" vitest_run "node-$1-internals" --project e2e crowds.e2e forced-exit.e2e client-memory.e2e node-parity.e2e stored-process-functions.e2e
 }
 
 # Prints the result of each selected stage and the totals. Fails unless every selected stage ran and passed.

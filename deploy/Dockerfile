@@ -1,6 +1,6 @@
 # Build from the root of the installed package, or of a clone after `npm ci` or `npm run build`:
 #   docker build --file deploy/Dockerfile --tag kvorum:0.10.0 .
-ARG NODE_IMAGE=node:24-bookworm-slim
+ARG NODE_IMAGE=node:26-bookworm-slim
 
 FROM ${NODE_IMAGE} AS application
 WORKDIR /opt/kvorum

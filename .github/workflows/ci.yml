@@ -22,7 +22,7 @@ jobs:
       fail-fast: false
       matrix:
         stages:
-          - test node-20 node-26
+          - test
           - programs processes
           - slow
           - lint types format workflows

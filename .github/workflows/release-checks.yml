@@ -28,7 +28,6 @@ jobs:
           - new-seeds
           - mutants
           - package-managers toolchains
-          - node-20 node-22 node-26
     steps:
       - uses: actions/checkout@v4
         with:

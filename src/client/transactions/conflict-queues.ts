@@ -34,8 +34,6 @@ interface KeyConflictQueue {
 
 /** The attempt, if any, within whose function the current code runs while that attempt holds a permit. */
 const enclosingAttempt = new AsyncLocalStorage<{ isRunning: boolean }>();
-/** The queues of all clients. Before Node 24 an enabled storage slows every promise, so it is disabled at 0. */
-let activeQueueCount = 0;
 
 /** The queues of one client, by key. A queue exists while a transaction holds its permit. */
 export class ConflictQueues {
@@ -67,7 +65,6 @@ export class ConflictQueues {
     };
     if (existing === undefined) {
       this.#queues.set(key, queue);
-      activeQueueCount++;
     } else {
       this.#waiterCount++;
       const error = await queue.waiters.wait(this.#engine, scope, attemptMs);
@@ -89,9 +86,7 @@ export class ConflictQueues {
   }
 
   #grantNextPermit(queue: KeyConflictQueue): void {
-    if (queue.waiters.startNext()) return;
-    this.#queues.delete(queue.key);
-    if (--activeQueueCount === 0) enclosingAttempt.disable();
+    if (!queue.waiters.startNext()) this.#queues.delete(queue.key);
   }
 }
 

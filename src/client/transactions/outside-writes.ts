@@ -9,22 +9,15 @@ import type { EngineRequest } from '../engine/requests.js';
 const recordedKeysMax = 1_000;
 
 const writtenKeys = new AsyncLocalStorage<ByteString[]>();
-/** Before Node 24 an enabled storage slows every promise, so it is disabled at 0. */
-let recordingCount = 0;
 
 /** Runs `run`, and adds the keys that it writes through any client to `keys`. */
-export async function recordOutsideWrites<T>(keys: ByteString[], run: () => Promise<T>): Promise<T> {
-  recordingCount++;
-  try {
-    return await writtenKeys.run(keys, run);
-  } finally {
-    if (--recordingCount === 0) writtenKeys.disable();
-  }
+export function recordOutsideWrites<T>(keys: ByteString[], run: () => Promise<T>): Promise<T> {
+  return writtenKeys.run(keys, run);
 }
 
 /** Called for every request of a client. */
 export function recordIfOutsideWrite(request: EngineRequest): void {
-  const keys = recordingCount === 0 ? undefined : writtenKeys.getStore();
+  const keys = writtenKeys.getStore();
   if (keys === undefined || (request.kind !== 'write' && request.kind !== 'transaction')) return;
   const { operation } = request;
   if (operation.kind === 'put' || operation.kind === 'delete' || operation.kind === 'transaction')

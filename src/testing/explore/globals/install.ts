@@ -3,7 +3,7 @@
 
 import { syncBuiltinESMExports } from 'node:module';
 import { createVirtualDate } from './date-class.js';
-import { currentHost, hostContext } from './host.js';
+import { currentHost } from './host.js';
 import { listReplacements } from './replacements.js';
 import type { Replacement, VirtualFunction } from './types.js';
 
@@ -40,8 +40,6 @@ function restore(): void {
   for (const undo of restorers.reverse()) undo();
   restorers = [];
   syncBuiltinESMExports();
-  // Before Node 24, an enabled storage slows every promise.
-  hostContext.disable();
 }
 
 function replaceFunction({ owner, name, call, promisified, findHost }: Replacement): void {
