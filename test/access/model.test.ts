@@ -79,7 +79,7 @@ const change: fc.Arbitrary<AccessChange> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('removeRole' as const), name: roleName }) },
 );
 
-test('a range is allowed exactly if every key in it has a grant', () => {
+test('a range is allowed exactly if every key in it has a grant', async () => {
   const property = fc.property(fc.array(change, { minLength: 4, maxLength: 10 }), (changes) => {
     const bench = new AccessBench();
     const roles = new Map<string, readonly Grant[]>();
@@ -113,5 +113,5 @@ test('a range is allowed exactly if every key in it has a grant', () => {
       }
     }
   });
-  fc.assert(property, { numRuns: iterations(300) });
+  await fc.assert(property, { numRuns: iterations(300) });
 });

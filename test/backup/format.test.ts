@@ -62,7 +62,7 @@ function verdictOf(backup: Uint8Array): string {
 }
 
 describe('a backup', () => {
-  test('round-trips however its bytes are chunked', () => {
+  test('round-trips however its bytes are chunked', async () => {
     const property = fc.property(versionsOf, fc.nat(20), fc.integer({ min: 1, max: 700 }), (all, cut, slice) => {
       const parts: SavedPart[] = [
         { kind: 'versions', versions: all.slice(0, cut) },
@@ -76,7 +76,7 @@ describe('a backup', () => {
       const deletions = all.filter(({ deleted }) => deleted).length;
       expect(found.at(-1)).toMatchObject({ totals: { versions: all.length - deletions, deletions } });
     });
-    fc.assert(property, { numRuns: iterations(200, 50) });
+    await fc.assert(property, { numRuns: iterations(200, 50) });
   });
 
   test('is split into frames of bounded size, whatever the input batch', () => {

@@ -65,7 +65,7 @@ function manyKeys(keys: number): Saved {
 }
 
 test('every real backup verifies, and one that lacks versions verifies only if it can be restored', async () => {
-  const property = fc.asyncProperty(
+  const property = fc.property(
     entriesOf,
     fc.nat(3),
     fc.boolean(),
@@ -105,7 +105,7 @@ test('backups verify after any mix of leases, skipped revisions, compactions and
   ];
   const steps = fc.array(fc.tuple(fc.constantFrom(...operations), key), { minLength: 1, maxLength: 12 });
   const rounds = fc.array(fc.tuple(steps, fc.nat(2), fc.boolean()), { minLength: 1, maxLength: 3 });
-  const property = fc.asyncProperty(rounds, async (clusters) => {
+  const property = fc.property(rounds, async (clusters) => {
     const bench = new Bench();
     bench.entry({ kind: 'raiseFormat', level: etcdApiLevel });
     for (const [round, [writes, collections, currentOnly]] of clusters.entries()) {

@@ -6,10 +6,10 @@ import { crc32 } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { portableCrc32 } from '../../src/base/crc32.js';
 
-test('the portable CRC-32 equals that of zlib', () => {
+test('the portable CRC-32 equals that of zlib', async () => {
   expect(portableCrc32('123456789')).toBe(0xcbf43926);
   const data = fc.oneof(fc.uint8Array({ minLength: 1 }), fc.string({ minLength: 1, unit: 'grapheme-composite' }));
-  fc.assert(
+  await fc.assert(
     fc.property(data, fc.nat(0xffffffff), (bytes, previous) => {
       expect(portableCrc32(bytes, previous)).toBe(crc32(bytes, previous));
     }),

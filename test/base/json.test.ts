@@ -22,8 +22,8 @@ test.each([
   expect(() => parseJsonStrictly(text)).toThrow(new SyntaxError(message));
 });
 
-test('valid JSON parses as with JSON.parse', () => {
-  fc.assert(
+test('valid JSON parses as with JSON.parse', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 4 }), fc.nat(2), (value, indent) => {
       const text = JSON.stringify(value, undefined, indent);
       expect(parseJsonStrictly(text)).toEqual(JSON.parse(text));

@@ -184,9 +184,9 @@ describe('disk faults', () => {
 
   const seeds = fc.integer({ min: 0, max: 2 ** 32 - 1 });
 
-  test('a torn tail changes neither synced bytes nor the file length', () => {
+  test('a torn tail changes neither synced bytes nor the file length', async () => {
     let torn = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(seeds, fc.nat(60_000), fc.nat(60_000), (seed, synced, unsynced) => {
         const { world, path, before } = prepare(4_097 + synced, 4_097 + synced + unsynced);
         const message = tearWalTail(world, new Prng(seed));
@@ -200,8 +200,8 @@ describe('disk faults', () => {
     expect(torn).toBeGreaterThan(30);
   });
 
-  test('corruption flips a bit inside the synced data or truncates the file before the synced end', () => {
-    fc.assert(
+  test('corruption flips a bit inside the synced data or truncates the file before the synced end', async () => {
+    await fc.assert(
       fc.property(seeds, fc.integer({ min: 20_000, max: 100_000 }), (seed, synced) => {
         const { world, path, before } = prepare(synced, synced + 100);
         expect(corruptLog(world, new Prng(seed))).toBeDefined();

@@ -16,8 +16,8 @@ describe('a plan', () => {
     expect(makePlan({ ...options, seed: 5 })).not.toEqual(makePlan({ ...options, seed: 6 }));
   });
 
-  test('of ten minutes has at least 100 faults of nearly every kind', () => {
-    fc.assert(
+  test('of ten minutes has at least 100 faults of nearly every kind', async () => {
+    await fc.assert(
       fc.property(seeds, (seed) => {
         const { faults } = makePlan({ seed, nodes: 3, durationMs: 600_000, faults: defaultFaults });
         expect(faults.length).toBeGreaterThan(130);
@@ -27,8 +27,8 @@ describe('a plan', () => {
     );
   });
 
-  test('contains only the requested faults and stays within its duration', () => {
-    fc.assert(
+  test('contains only the requested faults and stays within its duration', async () => {
+    await fc.assert(
       fc.property(seeds, someFaults, fc.integer({ min: 5_000, max: 90_000 }), (seed, faults, durationMs) => {
         const plan = makePlan({ seed, nodes: 5, durationMs, faults });
         let before = 0;
@@ -46,8 +46,8 @@ describe('a plan', () => {
   });
 });
 
-test('contains only one fatal fault', () => {
-  fc.assert(
+test('contains only one fatal fault', async () => {
+  await fc.assert(
     fc.property(seeds, someFaults, (seed, faults) => {
       const plan = makePlan({ seed, nodes: 3, durationMs: 120_000, faults });
       const fatal = plan.faults.filter(({ kind }) => clusterLossFaults.includes(kind));
@@ -62,8 +62,8 @@ describe('a network fault', () => {
   const clients = ['c1', 'c2'];
   const kinds: NetworkFault[] = ['one-way', 'isolate', 'split', 'ring', 'flapping', 'slow', 'lossy', 'drop', 'clients'];
 
-  test.each(kinds)('%s affects at least one link in the way that its name describes', (kind) => {
-    fc.assert(
+  test.each(kinds)('%s affects at least one link in the way that its name describes', async (kind) => {
+    await fc.assert(
       fc.property(seeds, fc.constantFrom(3, 5), fc.nat(4), (seed, size, pick) => {
         const nodes = Array.from({ length: size }, (_, index) => `n${index + 1}`);
         const victim = nodes[pick % size] ?? 'n1';

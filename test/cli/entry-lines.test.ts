@@ -15,14 +15,14 @@ const bytesOf = fc.oneof(
   fc.string({ minLength: 1, maxLength: 40, unit: 'binary' }).map((text) => new TextEncoder().encode(text)),
 );
 
-test('every key and value round-trips exactly, on one line', () => {
+test('every key and value round-trips exactly, on one line', async () => {
   const property = fc.property(bytesOf, bytesOf, fc.integer({ min: 1 }), (key, value, modRevision) => {
     const line = toJsonLine({ ...bytesToJson('key', key), ...bytesToJson('value', value), modRevision });
     expect(line).not.toMatch(/[\n\r]/);
     const parsed = parseEntryLine(line);
     expect([[...parsed.key], [...parsed.value], parsed.modRevision]).toEqual([[...key], [...value], modRevision]);
   });
-  fc.assert(property, { numRuns: iterations(500) });
+  await fc.assert(property, { numRuns: iterations(500) });
 });
 
 test.each([

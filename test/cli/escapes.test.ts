@@ -28,8 +28,8 @@ const anyBytes = fc.oneof(
 const controls = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u2028-\u202e\u2066-\u2069]/;
 
 describe('a key', () => {
-  test('parses back to the same bytes after printing', () => {
-    fc.assert(
+  test('parses back to the same bytes after printing', async () => {
+    await fc.assert(
       fc.property(anyBytes, (bytes) => {
         const printed = escapeKey(bytes);
         expect(Buffer.from(parseKey(printed)).equals(Buffer.from(bytes))).toBe(true);
@@ -62,8 +62,8 @@ describe('an argument', () => {
     expect(() => checkArguments(['get', text])).toThrow(/contains bytes that are not UTF-8.*\\xNN.*stdin/);
   });
 
-  test('with any other text is accepted', () => {
-    fc.assert(fc.property(anyText, (text) => text.includes('\ufffd') || checkArguments([text]) === undefined));
+  test('with any other text is accepted', async () => {
+    await fc.assert(fc.property(anyText, (text) => text.includes('\ufffd') || checkArguments([text]) === undefined));
   });
 });
 
@@ -94,8 +94,8 @@ describe('printed output', () => {
     return Buffer.from(parseKey(line.replace(/\\[^x]/g, (part) => short.get(part) ?? part)));
   };
 
-  test('represents the exact bytes of a value on one line', () => {
-    fc.assert(
+  test('represents the exact bytes of a value on one line', async () => {
+    await fc.assert(
       fc.property(anyBytes, (bytes) => {
         const line = escapeBytes(bytes);
         expect(unescape(line).equals(Buffer.from(bytes))).toBe(true);
@@ -105,8 +105,8 @@ describe('printed output', () => {
     expect(escapeBytes(Buffer.from('\u001b[2J\n'))).toBe('\\x1b[2J\\n');
   });
 
-  test('contains no control characters except line feeds, tabs and colours', () => {
-    fc.assert(
+  test('contains no control characters except line feeds, tabs and colours', async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         expect(escapeControls(text)).not.toMatch(controls);
         expect(escapeLines(text).replace(/[\n\t]/g, '')).not.toMatch(controls);
@@ -121,8 +121,8 @@ describe('printed output', () => {
     expect(escapeLines('a\n\tb\\ \u001b[31m')).toBe('a\n\tb\\ \\x1b[31m');
   });
 
-  test('as JSON keeps its meaning without control characters', () => {
-    fc.assert(
+  test('as JSON keeps its meaning without control characters', async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         expect(toJsonLine({ text })).not.toMatch(controls);
         expect(JSON.parse(toJsonLine({ text }))).toEqual({ text });

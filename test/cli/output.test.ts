@@ -9,8 +9,8 @@ import { progressBar, Progress } from '../../src/cli/terminal/progress.js';
 describe('entryToJson', () => {
   const facts = { createRevision: 3, modRevision: 5, version: 2, leaseId: 0 };
 
-  test('round-trips any bytes, as text if they are UTF-8', () => {
-    fc.assert(
+  test('round-trips any bytes, as text if they are UTF-8', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 50 }), fc.uint8Array({ maxLength: 50 }), (key, value) => {
         const json = JSON.parse(JSON.stringify(entryToJson({ key, value, ...facts }))) as Record<string, string>;
         const back = (name: string): Buffer =>
@@ -52,7 +52,7 @@ describe('tables and numbers', () => {
     ]);
   });
 
-  test('a table fits any width that allows two columns, and shows every cell', () => {
+  test('a table fits any width that allows two columns, and shows every cell', async () => {
     const cell = fc.string({ minLength: 1, maxLength: 12 }).map((text) => `<${text.replace(/\s/g, '_')}>`);
     const table = fc.integer({ min: 2, max: 12 }).chain((columns) => {
       return fc.array(fc.array(cell, { minLength: columns, maxLength: columns }), {
@@ -60,7 +60,7 @@ describe('tables and numbers', () => {
         maxLength: 5,
       });
     });
-    fc.assert(
+    await fc.assert(
       fc.property(table, fc.integer({ min: 30, max: 200 }), (rows, width) => {
         const lines = fitColumns(rows, [1], width);
         for (const line of lines) expect(line.length).toBeLessThanOrEqual(width);

@@ -98,7 +98,7 @@ describe('a codec', () => {
     await values.put('1', { a: 'x', b: undefined });
   });
 
-  test.each(['json', 'msgpack'] as const)('%s returns any value unchanged, or refuses it', (codec) => {
+  test.each(['json', 'msgpack'] as const)('%s returns any value unchanged, or refuses it', async (codec) => {
     const form = createValueFormat(z.any(), { codec });
     // Adding 0 turns -0 into 0.
     const values = [
@@ -128,7 +128,7 @@ describe('a codec', () => {
       stored++;
       expect(copy(form.decode(makeEntry('key', bytes)))).toEqual(copy(value));
     });
-    fc.assert(property, { numRuns: 300 });
+    await fc.assert(property, { numRuns: 300 });
     expect(stored).toBeGreaterThan(0);
   });
 });

@@ -142,8 +142,8 @@ function check(seed: number): void {
   expect(world.openLinks).toHaveLength(0);
 }
 
-test('under random faults no write is duplicated, lost or given a wrong outcome', () => {
-  fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
+test('under random faults no write is duplicated, lost or given a wrong outcome', async () => {
+  await fc.assert(fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), check), { numRuns: iterations(150) });
 });
 
 test('the last put succeeds after a run whose network had long delays', () => {

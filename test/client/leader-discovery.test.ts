@@ -14,8 +14,8 @@ import { Harness } from './harness.js';
  */
 const foundWithinMs = 6_500;
 
-test('a reachable leader is found in time after any sequence of faults', () => {
-  fc.assert(
+test('a reachable leader is found in time after any sequence of faults', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 31 - 1 }), (seed) => {
       expect(findingMs(seed), `seed ${seed}`).toBeLessThan(foundWithinMs);
     }),

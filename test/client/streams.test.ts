@@ -523,7 +523,7 @@ function checkRun({ seed, windowBytes, sizes, consumers }: Run): void {
   expect(world.openLinks, label).toHaveLength(3);
 }
 
-test('order, credit and bounds hold for every reading speed, size and delay', () => {
+test('order, credit and bounds hold for every reading speed, size and delay', async () => {
   const run = fc.record({
     seed: fc.integer({ min: 1, max: 2 ** 31 - 1 }),
     windowBytes: fc.oneof(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 1, max: 5_000 })),
@@ -532,5 +532,5 @@ test('order, credit and bounds hold for every reading speed, size and delay', ()
     }),
     consumers: fc.integer({ min: 1, max: 4 }),
   });
-  fc.assert(fc.property(run, checkRun), { numRuns: iterations(60, 20) });
+  await fc.assert(fc.property(run, checkRun), { numRuns: iterations(60, 20) });
 });

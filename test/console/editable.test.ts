@@ -19,7 +19,7 @@ test.each([
   expect(fromEditable({ ...editable, text: text.replace('1', '7') })).toBe(saved);
 });
 
-test('a value that is not edited is saved unchanged', () => {
+test('a value that is not edited is saved unchanged', async () => {
   const parts = fc.constantFrom(
     '\r',
     '\n',
@@ -35,7 +35,7 @@ test('a value that is not edited is saved unchanged', () => {
     ' ',
     '1',
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(parts, { maxLength: 7 }), (chosen) => {
       const value = chosen.join('');
       const editable = toEditable(value);

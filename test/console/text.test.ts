@@ -10,8 +10,8 @@ import { findReadableSpan, prefixToSpan } from '../../src/console/text/spans.js'
 const pieces = ['\\', 'x', '41', '%', '+', ' ', '\r', '\n', '\0', '\xff', '\xc3\xa9', '\xe2\x80\xae', '\xef\xbb\xbf'];
 const anyBytes = fc.array(fc.constantFrom(...pieces)).map((parts) => parts.join(''));
 
-test('keys, hex, URLs and JSON fields carry any bytes', () => {
-  fc.assert(
+test('keys, hex, URLs and JSON fields carry any bytes', async () => {
+  await fc.assert(
     fc.property(anyBytes, (given) => {
       expect(bytes.formatKey(given)).not.toMatch(/[\0-\x1f\u202e\ufeff]/);
       expect(bytes.parseKey(bytes.formatKey(given))).toBe(given);
@@ -28,9 +28,9 @@ test('a value that a text field would change is not edited as text', () => {
   expect(['0', '0 0', 'zz', '0x00'].map(bytes.parseHex)).toEqual(Array(4).fill(undefined));
 });
 
-test('a diff holds the lines of both texts', () => {
+test('a diff holds the lines of both texts', async () => {
   const text = fc.array(fc.constantFrom('a', 'b', ''), { maxLength: 7 }).map((lines) => lines.join('\n'));
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (before, after) => {
       const lines = diffLines(before, after);
       const without = (kind: string): string =>

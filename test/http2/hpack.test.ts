@@ -79,7 +79,7 @@ test('a list above the limit is not returned, but still changes the table', () =
   expect(decode('be 82', decoder, 76)).toEqual(['a: 1', ':method: GET']);
 });
 
-test('the Huffman code is complete, and every string is decoded', () => {
+test('the Huffman code is complete, and every string is decoded', async () => {
   expect(huffmanCodeLengths.reduce((sum, length) => sum + 2 ** -length, 0)).toBe(1);
   const codes: string[] = [];
   for (let length = 1, next = 0; length <= 30; length++, next *= 2) {
@@ -91,7 +91,7 @@ test('the Huffman code is complete, and every string is decoded', () => {
   expect([0, 47, 127, 255, 256].map((symbol) => parseInt(codes[symbol] ?? '', 2))).toEqual([
     0x1ff8, 0x18, 0xffffffc, 0x3ffffee, 0x3fffffff,
   ]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 1_500, size: 'max' }), (text) => {
       const octets =
         [...text]

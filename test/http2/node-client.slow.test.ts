@@ -92,7 +92,7 @@ const scenarios = fc.record({
 });
 
 test('every request and response arrives whole', async () => {
-  const property = fc.asyncProperty(scenarios, async ({ seed, limits, rounds, ...options }) => {
+  const property = fc.property(scenarios, async ({ seed, limits, rounds, ...options }) => {
     const random = new Prng(seed);
     const socket = serve({ ...http2Limits, ...limits }, random);
     const session = connect('http://memory', { ...options, createConnection: () => socket });

@@ -96,7 +96,7 @@ function runActions(actions: readonly (readonly [Action, number])[]) {
 describe('a restore at a past revision', () => {
   test('equals a read of the original at that revision, with its history, and can go on', async () => {
     const actionsOf = fc.array(fc.tuple(actionOf, fc.constantFrom(0, 400, 1_500)), { maxLength: 25, size: 'max' });
-    const property = fc.asyncProperty(actionsOf, fc.nat(), fc.nat(1), async (actions, choice, back) => {
+    const property = fc.property(actionsOf, fc.nat(), fc.nat(1), async (actions, choice, back) => {
       const { bench: original, revisions } = runActions(actions);
       const saved = save(original.store);
       const oldest = Math.max(1, saved.state.compactedRevision);

@@ -65,7 +65,7 @@ test('the size of a batch counts the objects of small versions', () => {
 });
 
 describe('a restored store', () => {
-  test('loads and shows every original revision, for any batch size', () => {
+  test('loads and shows every original revision, for any batch size', async () => {
     const property = fc.property(
       entriesOf,
       fc.array(fc.boolean(), { minLength: 25, maxLength: 25 }),
@@ -97,7 +97,7 @@ describe('a restored store', () => {
         expect(newest.contentHash).toBe(after.contentHash);
       },
     );
-    fc.assert(property, { numRuns: iterations(150, 40) });
+    await fc.assert(property, { numRuns: iterations(150, 40) });
   });
 
   test('has no sessions or leases, and deletes leased keys at restore time, lease by lease', () => {

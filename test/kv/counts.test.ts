@@ -53,9 +53,9 @@ const actionOf = fc.record({
   age: fc.oneof(fc.constant(0), fc.nat(3), fc.nat(30)),
 });
 
-test('a count equals a scan at its revision, under any writes, flushes, compactions and restarts', () => {
+test('a count equals a scan at its revision, under any writes, flushes, compactions and restarts', async () => {
   const actionsOf = fc.array(actionOf, { minLength: 20, maxLength: 80, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(actionsOf, fc.constantFrom(0, 1_000, 4_000, 30_000), (actions, cacheBytesMax) => {
       const bench = new Bench(cacheBytesMax);
       const checks: (() => void)[] = [];

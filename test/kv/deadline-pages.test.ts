@@ -97,7 +97,7 @@ it('an earlier format level writes no pages', () => {
   expect(pagesAfterKeeping()).toBe(1);
 });
 
-it('records and their hash do not depend on when flushes and restarts happen', () => {
+it('records and their hash do not depend on when flushes and restarts happen', async () => {
   const step = fc.record({
     what: fc.constantFrom('grant', 'keep', 'keep', 'remove', 'toggleKey', 'toggleKey'),
     key: fc.constantFrom('a', 'b'),
@@ -127,7 +127,7 @@ it('records and their hash do not depend on when flushes and restarts happen', (
     expect(disturbed.keys).toEqual(steady.keys);
     expect(disturbed.table.hash).toEqual(steady.table.hash);
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 it('an ended lease leaves no key record behind, and its id can be granted again before the flush', () => {

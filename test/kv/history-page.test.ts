@@ -36,8 +36,8 @@ const revisions = fc.array(
   { minLength: 1, maxLength: 5 },
 );
 
-test('a page has the positions of its records, and needs a second read only if revisions were skipped', () => {
-  fc.assert(
+test('a page has the positions of its records, and needs a second read only if revisions were skipped', async () => {
+  await fc.assert(
     fc.property(firstRevision, revisions, fc.nat(), (first, shapes, choice) => {
       const history: HistoryPosition[] = [];
       let revision = first;

@@ -213,7 +213,7 @@ describe('with random writes, flushes and restarts', () => {
     expect(page.more).toBe(fitting.length < records.length);
   }
 
-  test('a page holds what point reads return', () => {
+  test('a page holds what point reads return', async () => {
     const setting = fc.record({
       cacheBytesMax: fc.constantFrom(0, 12_000, 40_000, 1_000_000, 1_000_000),
       slowDatabases: fc.constantFrom<SlowDatabases>('none', 'none', 'none', 'main', 'history'),
@@ -244,6 +244,6 @@ describe('with random writes, flushes and restarts', () => {
       expect(bench.store.blockedReadCount).toBe(blockedBefore);
       for (const { read, result } of reads) expectPage(reference, read, assertDefined(result.page, 'the page'));
     });
-    fc.assert(property, { numRuns: iterations(1_500, 25) });
+    await fc.assert(property, { numRuns: iterations(1_500, 25) });
   });
 });

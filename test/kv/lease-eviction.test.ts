@@ -40,7 +40,7 @@ function replaceBySnapshot(bench: AccessBench): void {
   bench.restart();
 }
 
-test('grants and revocations at the limits match the model, also after a snapshot', () => {
+test('grants and revocations at the limits match the model, also after a snapshot', async () => {
   lowerLeaseLimits({ leasesMax: 5 });
   const id = fc.integer({ min: 1, max: 9 });
   const key = fc.constantFrom('w/1', 'w/2', 'w/3', 'protected');
@@ -68,7 +68,7 @@ test('grants and revocations at the limits match the model, also after a snapsho
       expect(idsOf(bench)).toEqual([...model.leases.keys()].sort());
     }
   });
-  fc.assert(property, { numRuns: iterations(1_000, 40) });
+  await fc.assert(property, { numRuns: iterations(1_000, 40) });
 });
 
 test('the rules begin with format level 12', () => {
@@ -92,8 +92,8 @@ test('a grant evicts nothing unless that admits it', () => {
   expect([bench.as('ada', grantOrdinary(4)), idsOf(bench)]).toEqual(['OK', [1, 4]]);
 });
 
-test('the heap has its smallest item first after any additions and deletions', () => {
-  fc.assert(
+test('the heap has its smallest item first after any additions and deletions', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(40), { minLength: 80 }), (toggled) => {
       const heap = new IndexedHeap<number>((a, b) => a - b);
       const items = new Set<number>();

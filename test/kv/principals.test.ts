@@ -254,7 +254,7 @@ describe('a lease', () => {
 });
 
 describe('non-owners', () => {
-  it('do not affect other principals, whatever they send and whenever flushes happen', () => {
+  it('do not affect other principals, whatever they send and whenever flushes happen', async () => {
     const operationOf = fc.constantFrom<ClientOperation>(
       put('a', '1'),
       grant(1),
@@ -273,7 +273,7 @@ describe('non-owners', () => {
       restarts: fc.boolean(),
     });
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(writeOf, { minLength: 5, maxLength: 40 }), (writes) => {
         const [alone, disturbed] = [new Bench(), new Bench()];
         for (const bench of [alone, disturbed]) bench.one(by(ada, put('a', '0'), 1));

@@ -103,7 +103,7 @@ function restored(source: FakeStore): FakeStore {
   return store;
 }
 
-test('raising the revision changes only the revision, also after restarts, snapshots and restores', () => {
+test('raising the revision changes only the revision, also after restarts, snapshots and restores', async () => {
   const property = fc.property(fc.array(actionOf, { maxLength: 25 }), (actions) => {
     const [bench, model] = [new Bench(), new Model()];
     bench.run(del('nothing'));
@@ -118,7 +118,7 @@ test('raising the revision changes only the revision, also after restarts, snaps
     expectHistory(openMachine(staging), model);
     expectHistory(openMachine(restored(bench.store)), model, 2 ** 32);
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });
 
 test('a snapshot that lacks the first revision after raiseRevision is refused', () => {

@@ -94,12 +94,12 @@ describe('sequences', () => {
     expect(bench.one(command(put('a', '2'), 2))).toMatchObject({ code: 'OK', revision: 2 });
   });
 
-  it('has one effect per command in a storm of retries over restarts', () => {
+  it('has one effect per command in a storm of retries over restarts', async () => {
     const storm = fc.array(fc.record({ sequence: fc.integer({ min: 1, max: 8 }), write: fc.boolean() }), {
       minLength: 30,
       maxLength: 60,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(storm, (retries) => {
         const bench = new Bench();
         bench.one(command(put('k1', ''), 1));
@@ -136,10 +136,10 @@ describe('opening', () => {
     expect(open('far ahead', 100_001 + kvLimits.sessionAheadMsMax)).toBe('SESSION_EXPIRED');
   });
 
-  it('never executes a late copy of sequence 1, whenever it comes', () => {
+  it('never executes a late copy of sequence 1, whenever it comes', async () => {
     const created = fc.constantFrom(0, 10, 30_000, 90_000);
     const steps = fc.array(fc.tuple(fc.integer({ min: 0, max: 40_000 }), fc.nat(3)), { maxLength: 40 });
-    fc.assert(
+    await fc.assert(
       fc.property(created, steps, (createdMs, moves) => {
         const bench = new Bench();
         const first: Command = command(put('a', '1'), 1, { created: createdMs });

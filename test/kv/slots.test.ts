@@ -148,7 +148,7 @@ describe('a slot', () => {
     expect(new Set(hashes).size).toBe(1);
   });
 
-  it('is always the lowest free one, in whatever order slots were freed', () => {
+  it('is always the lowest free one, in whatever order slots were freed', async () => {
     const slots = new SessionSlots<string>();
     const takeAll = (count: number): number[] =>
       Array.from({ length: count }, () => {
@@ -158,7 +158,7 @@ describe('a slot', () => {
       });
     expect(takeAll(kvLimits.sessionsMax).every((slot, i) => slot === i)).toBe(true);
     const edge = fc.constantFrom(0, 31, 32, 1_023, 1_024, kvLimits.sessionsMax - 1);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(fc.oneof(edge, fc.nat(kvLimits.sessionsMax - 1))), (freed) => {
         for (const slot of freed) slots.free(slot);
         expect(takeAll(freed.length)).toEqual([...freed].sort((a, b) => a - b));

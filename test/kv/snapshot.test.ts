@@ -72,7 +72,7 @@ function sampleStore(): FakeStore {
 }
 
 describe('a snapshot', () => {
-  it('makes the same records as those of its source, from any senders, with any interruptions', () => {
+  it('makes the same records as those of its source, from any senders, with any interruptions', async () => {
     const property = fc.property(
       entriesOf,
       fc.array(fc.boolean(), { minLength: 25, maxLength: 25 }),
@@ -100,7 +100,7 @@ describe('a snapshot', () => {
         expect(dump(source)).toEqual(dump(storeOf(entries, () => true)));
       },
     );
-    fc.assert(property, { numRuns: iterations(250) });
+    await fc.assert(property, { numRuns: iterations(250) });
   });
 
   const versions = [put('a', '1'), put('a', '2'), put('a', '3')];
@@ -145,8 +145,8 @@ describe('a snapshot', () => {
     expect(historyOf(staging)).toEqual(historyOf(source));
   });
 
-  it('resumes with the later writes of a newer view', () => {
-    fc.assert(
+  it('resumes with the later writes of a newer view', async () => {
+    await fc.assert(
       fc.property(entriesOf, fc.nat(24), limitsOf, (entries, older, limits) => {
         const first = storeOf(entries.slice(0, 1 + (older % entries.length)), () => true);
         const newest = storeOf(entries, (index) => index % 3 === 0);

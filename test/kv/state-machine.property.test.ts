@@ -425,12 +425,12 @@ function plain(value: unknown): unknown {
 }
 
 describe('state machine against its model', () => {
-  it('matches the model’s results, records and sessions under any flushes, delays and crashes', () => {
+  it('matches the model’s results, records and sessions under any flushes, delays and crashes', async () => {
     let reads = 0;
     let ranges = 0;
     let refused = 0;
     const actionsOf = fc.array(actionOf, { minLength: 10, maxLength: 150, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(actionsOf, cacheBytesOf, slowDatabasesOf, (actions, cacheBytesMax, slowDatabases) => {
         const world = new World(cacheBytesMax, slowDatabases);
         for (const action of actions) world.act(action);
@@ -446,9 +446,9 @@ describe('state machine against its model', () => {
     expect(refused).toBeGreaterThan(0);
   });
 
-  it('has the same hashes on a replica that flushes after every entry and on one that never flushes', () => {
+  it('has the same hashes on a replica that flushes after every entry and on one that never flushes', async () => {
     const entriesOf = fc.array(fc.array(commandOf, { maxLength: 6 }), { minLength: 1, maxLength: 25 });
-    fc.assert(
+    await fc.assert(
       fc.property(entriesOf, fc.array(fc.boolean(), { maxLength: 25 }), (entries, writes) => {
         const lazy = new Replica();
         const eager = new Replica();

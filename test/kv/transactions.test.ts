@@ -245,9 +245,9 @@ describe('steps of random transactions', () => {
   });
   const transactions = fc.array(transactionOf(keys, spans, fc.nat(6)), { minLength: 1, maxLength: 8 });
 
-  it('match the model’s results and write no key twice', () => {
+  it('match the model’s results and write no key twice', async () => {
     let impossible = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(transactions, fc.constantFrom(0, 1_000), (operations, bytesMax) => {
         const bench = new Bench();
         bench.run({ kind: 'grantLease', leaseId: 1, ttlMs: 1_000 });
@@ -283,8 +283,8 @@ describe('steps of random transactions', () => {
     expect(impossible).toBeGreaterThan(0);
   });
 
-  it('give the same results without the log if they only read', () => {
-    fc.assert(
+  it('give the same results without the log if they only read', async () => {
+    await fc.assert(
       fc.property(transactions, (operations) => {
         const bench = new Bench();
         bench.runAll([put('a', '1'), put('b', '2'), del('b'), put('c', '3')]);
@@ -365,7 +365,7 @@ describe('a key written twice', () => {
     expect(findDuplicateWrite(operation)).toBe(key);
   });
 
-  it('is detected exactly when two steps on one path conflict', () => {
+  it('is detected exactly when two steps on one path conflict', async () => {
     const key = fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 3 });
     const write = fc.oneof(
       key.map((at) => step(put(at, '1'))),
@@ -378,7 +378,7 @@ describe('a key written twice', () => {
     const steps = fc.array(fc.oneof({ arbitrary: write, weight: 3 }, nested), { maxLength: 6 });
     const isFound = (success: TransactionStep[]): boolean =>
       (findDuplicateWrite(txn([], success)) !== undefined) === pathsOf(success).some(hasClash);
-    fc.assert(fc.property(steps, isFound), { numRuns: iterations(3_000) });
+    await fc.assert(fc.property(steps, isFound), { numRuns: iterations(3_000) });
   });
 
   it('is detected among keys and prefixes without a quadratic search', () => {

@@ -112,8 +112,8 @@ function compare(log: Log, twin: TwinLog): void {
 }
 
 describe('log', () => {
-  it('matches a model that keeps every entry', () => {
-    fc.assert(
+  it('matches a model that keeps every entry', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 60 }), (operations) => {
         const log = new Log(recoveredFrom([], 0));
         const twin = new TwinLog();
@@ -159,9 +159,9 @@ describe('log', () => {
     expect(log.lastIndexAtOrBelow(3, 9)).toBe(3);
   });
 
-  it('finds the last index at or below a term as by walking back (§5.3)', () => {
+  it('finds the last index at or below a term as by walking back (§5.3)', async () => {
     const steps = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.nat(40), fc.nat(20), (termSteps, index, term) => {
         let last = 1;
         const terms = termSteps.map((step) => (last += step));
@@ -173,9 +173,9 @@ describe('log', () => {
     );
   });
 
-  it('limits slices by entries and bytes, and always returns at least one entry', () => {
+  it('limits slices by entries and bytes, and always returns at least one entry', async () => {
     const sizes = fc.array(fc.nat(10), { minLength: 1, maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         sizes,
         fc.nat(19),

@@ -152,8 +152,8 @@ function holds(condition: boolean, rule: string): void {
 }
 
 describe('progress', () => {
-  it('never overestimates the follower, respects its limits, and eventually catches up', () => {
-    fc.assert(
+  it('never overestimates the follower, respects its limits, and eventually catches up', async () => {
+    await fc.assert(
       fc.property(fc.nat(8), fc.nat(8), fc.array(event, { maxLength: 80 }), (last, matches, events) => {
         const exchange = new Exchange(last, matches);
         for (const step of events) exchange.run(step);
@@ -252,9 +252,9 @@ describe('progress of a peer that needs a snapshot', () => {
 });
 
 describe('byte window', () => {
-  it('sums the outstanding batches across any releases', () => {
+  it('sums the outstanding batches across any releases', async () => {
     const steps = fc.array(fc.record({ bytes: fc.nat(9), release: fc.nat(300) }), { maxLength: 300 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (pieces) => {
         const window = new OutstandingBatches();
         let twin: { lastIndex: number; bytes: number }[] = [];

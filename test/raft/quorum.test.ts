@@ -22,9 +22,9 @@ function isQuorum(set: ReadonlySet<NodeId>, { voters: incoming, outgoingVoters }
 }
 
 describe('quorum', () => {
-  it('is won by a quorum of votes, and lost once no quorum is possible (§4.3)', () => {
+  it('is won by a quorum of votes, and lost once no quorum is possible (§4.3)', async () => {
     const responses = fc.dictionary(fc.constantFrom(...nodeIds, 'l', 'stranger'), fc.boolean());
-    fc.assert(
+    await fc.assert(
       fc.property(configurations, responses, (configuration, given) => {
         const votes = new Map(Object.entries(given));
         const granted = new Set([...votes].filter(([, yes]) => yes).map(([node]) => node));
@@ -48,12 +48,12 @@ describe('quorum', () => {
     expect(grantedBy('a', 'c', 'd')).toBe('won');
   });
 
-  it('finds the largest value that a quorum has reached', () => {
+  it('finds the largest value that a quorum has reached', async () => {
     const values = fc.array(fc.oneof(fc.nat(8), fc.constantFrom(Infinity, -Infinity)), {
       minLength: 7,
       maxLength: 7,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(configurations, values, (configuration, reached) => {
         const valueOf = (node: NodeId) => reached[nodeIds.indexOf(node)] ?? Infinity;
         const isReached = (value: number) =>

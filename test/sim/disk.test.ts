@@ -90,9 +90,9 @@ describe('files', () => {
     expect(bench.read('a')).toEqual(filled(100, 2));
   });
 
-  it('tear unsynced writes only at sector boundaries, each sector holding one of its past states', () => {
+  it('tear unsynced writes only at sector boundaries, each sector holding one of its past states', async () => {
     const fates = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer(),
         fc.constantFrom(...unsyncedFates),

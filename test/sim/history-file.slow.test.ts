@@ -50,10 +50,10 @@ describe('a round trip preserves', () => {
     expect(parseHistory(formatHistory(operations))).toEqual(operations);
   });
 
-  it('any text as client, key and value', () => {
+  it('any text as client, key and value', async () => {
     const text = fc.string({ unit: 'binary', maxLength: 20 });
     const operation = fc.record({ c: fc.string({ minLength: 1, maxLength: 9 }), k: text, v: text });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 8 }), (fields) => {
         const operations = fields.map((field, i): HistoryOperation => ({
           ...field,

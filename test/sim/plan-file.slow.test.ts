@@ -148,11 +148,11 @@ describe('a plan is rejected', () => {
     expect(rejectionOf('operations', [{ ...operation, steps, ...others }])).toContain(`operations[0].${description}`);
   });
 
-  it('when a field of any fault is missing or of another type', () => {
+  it('when a field of any fault is missing or of another type', async () => {
     const data = planData();
     const faults = data['faults'] as Record<string, unknown>[];
     const fields = faults.flatMap((fault, i) => Object.keys(fault).map((field) => ({ i, field })));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...fields), fc.constantFrom(undefined, null, {}), ({ i, field }, value) => {
         fc.pre(!(value === undefined && ['ways', 'refuses', 'during', 'nextStarts', 'thenPower'].includes(field)));
         expect(rejectionOf(`faults[${i}].${field}`, value)).toContain(`faults[${i}]`);

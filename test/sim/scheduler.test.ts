@@ -8,8 +8,8 @@ import { VirtualProcess } from '../../src/sim/world/machine/process.js';
 import { processOn, runFor } from './world.js';
 
 describe('scheduler', () => {
-  it('runs events by time, and those of one moment in the order of scheduling', () => {
-    fc.assert(
+  it('runs events by time, and those of one moment in the order of scheduling', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 200 }), (delays) => {
         const scheduler = new Scheduler();
         const seen: number[] = [];

@@ -88,7 +88,7 @@ test('a scan merges overlapping tables with the changes that are in no table yet
   await write(revisions(2, 100, 5));
   await write(revisions(4, 50, 11), 'third');
   expect(await checkScan()).toBe(1);
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.nat(720),
     fc.nat(300),
     fc.nat(90),

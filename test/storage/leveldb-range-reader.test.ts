@@ -301,7 +301,7 @@ test('returns what an iterator returns, whatever is written and whichever reads 
     outcome: fc.constantFrom('written', 'written', 'written', 'open', 'open', 'failed', 'discarded'),
     reads: fc.array(fc.record({ range: anyRange, isSlow: fc.boolean() }), { maxLength: 5 }),
   });
-  const property = fc.asyncProperty(fc.array(step, { minLength: 10, maxLength: 20 }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 10, maxLength: 20 }), async (steps) => {
     const database = new ModelDatabase();
     for (const { operations, outcome, reads } of steps) {
       database.add(operations);

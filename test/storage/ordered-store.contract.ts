@@ -182,7 +182,7 @@ export function describeOrderedStore(name: string, open: () => Promise<StoreUnde
     it('agrees with a sorted map', async () => {
       const known = new Map<ByteString, string>();
       await fc.assert(
-        fc.asyncProperty(fc.array(operation, { maxLength: 12 }), queries, async (operations, query) => {
+        fc.property(fc.array(operation, { maxLength: 12 }), queries, async (operations, query) => {
           await write(store, operations);
           for (const change of operations) {
             if (change.type === 'put') known.set(change.key, Buffer.from(change.value).toString('latin1'));

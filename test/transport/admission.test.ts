@@ -115,8 +115,8 @@ describe('under random arrivals and departures', () => {
     address: fc.constantFrom('127.0.0.1', '10.0.0.1', '10.0.0.2'),
   });
 
-  it('no limit is exceeded, and each eviction is reported once', () => {
-    fc.assert(
+  it('no limit is exceeded, and each eviction is reported once', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const admission = new Admission<number>(limits);
         const kinds = new Map<number, { kind: string; address: string }>();

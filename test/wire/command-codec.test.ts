@@ -84,8 +84,8 @@ describe('commands by slot', () => {
 });
 
 describe('commands', () => {
-  it('round trip', () => {
-    fc.assert(
+  it('round trip', async () => {
+    await fc.assert(
       fc.property(command, (original) => {
         expect(plain(decodeCommand(encodeCommand(original)))).toEqual(plain(original));
       }),
@@ -156,11 +156,11 @@ describe('commands', () => {
     }
   });
 
-  it('from a client cannot be leader commands', () => {
+  it('from a client cannot be leader commands', async () => {
     const error = thrownErrorIfAny(() => decodeClientCommand(encodeCommand({ kind: 'expireTables' })));
     expect(error?.code).toBe('PROTOCOL');
     expect(error?.message).toContain('expireTables');
-    fc.assert(
+    await fc.assert(
       fc.property(clientCommand, (original) => {
         expect(decodeClientCommand(encodeCommand(original)).kind).toBe('client');
       }),
@@ -168,11 +168,11 @@ describe('commands', () => {
     );
   });
 
-  it('have one canonical encoding', () => {
+  it('have one canonical encoding', async () => {
     const allowed = new Set(['PROTOCOL', 'INVALID_ARGUMENT', 'TOO_LARGE']);
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
     let read = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(command, edits, (original, changes) => {
         const bytes = Buffer.from(encodeCommand(original));
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
@@ -188,8 +188,8 @@ describe('commands', () => {
     expect(read).toBeGreaterThan(100);
   });
 
-  it('are rejected if truncated or followed by extra bytes', () => {
-    fc.assert(
+  it('are rejected if truncated or followed by extra bytes', async () => {
+    await fc.assert(
       fc.property(command, fc.nat(), (original, at) => {
         const bytes = encodeCommand(original);
         expect(KvorumError.is(thrownErrorIfAny(() => decodeCommand(bytes.subarray(0, at % bytes.length))))).toBe(true);

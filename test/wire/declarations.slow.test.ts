@@ -71,8 +71,8 @@ const cases = [
 const sent = (positions: readonly WireValue[]): unknown[] => [...unpackArray(packValue(positions))];
 
 describe('a declared frame', () => {
-  it.each(cases)('$name has its number and arity, and round-trips', ({ declared, arbitrary }) => {
-    fc.assert(
+  it.each(cases)('$name has its number and arity, and round-trips', async ({ declared, arbitrary }) => {
+    await fc.assert(
       fc.property(arbitrary, (given) => {
         const positions = declared.encode(given);
         expect(positions).toHaveLength(declared.arity);
@@ -137,10 +137,10 @@ describe('a declared frame', () => {
     expect(heartbeatResult.decode(sent(positions))).toEqual(withPromise);
   });
 
-  it.each(['written', 'transacted'] as const)('%s is longer only if it carries a slot', (kind) => {
+  it.each(['written', 'transacted'] as const)('%s is longer only if it carries a slot', async (kind) => {
     const declared = serverFrames[kind] as unknown as FrameDefinition<HasKind>;
     const sessionSlot = { slot: 9_999, epochIndex: 2 ** 40, epochPosition: 3 };
-    fc.assert(
+    await fc.assert(
       fc.property<[ServerFrame]>(serverFrameOf[kind], (given) => {
         const withSlot = { ...given, sessionSlot };
         const positions = declared.encode(given);
@@ -163,7 +163,7 @@ describe('a declared frame', () => {
 });
 
 describe('hand-written codecs', () => {
-  it('encode a key record like its declaration', () => {
+  it('encode a key record like its declaration', async () => {
     const pushed = (
       row: RowCodec<Parameters<typeof fastKeyRecordRow.push>[1]>,
       given: typeof record extends fc.Arbitrary<infer R> ? R : never,
@@ -172,7 +172,7 @@ describe('hand-written codecs', () => {
       row.push(into, given);
       return into;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(record, fc.nat(), fc.constantFrom(...oddValues), (given, at, odd) => {
         const positions = pushed(fastKeyRecordRow, given);
         expect(plain(positions)).toEqual(plain(pushed(keyRecordRow, given)));
@@ -225,10 +225,10 @@ describe('fast paths', () => {
     ]);
   });
 
-  it.each(direct)('$name has the bytes and the values of its declaration', ({ declared, arbitrary }) => {
+  it.each(direct)('$name has the bytes and the values of its declaration', async ({ declared, arbitrary }) => {
     const codec = codecOf(declared);
     let readCount = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (given) => {
         const message = packValue([declared.encode(given)]);
         expect(Buffer.from(encodeMessage([given], codec)).equals(message)).toBe(true);
@@ -242,14 +242,14 @@ describe('fast paths', () => {
     expect(readCount).toBeGreaterThan(100);
   });
 
-  it.each(direct)('$name accepts nothing that its declaration rejects', ({ declared, arbitrary }) => {
+  it.each(direct)('$name accepts nothing that its declaration rejects', async ({ declared, arbitrary }) => {
     const corrupt = fc.record({
       at: fc.nat(),
       byte: fc.integer({ min: 0, max: 255 }),
       cut: fc.integer({ min: 0, max: 3 }),
     });
     let takenCount = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, fc.array(corrupt, { minLength: 1, maxLength: 2 }), (given, corruptions) => {
         let bytes = Buffer.from(packValue(declared.encode(given)));
         for (const { at, byte, cut } of corruptions) {
@@ -280,8 +280,8 @@ describe('the argument of a watch', () => {
     { ranges: Array.from({ length: wireLimits.watchRangesMax + 1 }, () => ({ start: 'a', end: 'b' })) },
   ];
 
-  it('has the bytes of its declaration, and round-trips', () => {
-    fc.assert(
+  it('has the bytes of its declaration, and round-trips', async () => {
+    await fc.assert(
       fc.property(watchRequest, (request) => {
         const bytes = encodeWatchRequest(request);
         expect(Buffer.from(bytes).equals(packValue(watchRequestFrame.encode(request)))).toBe(true);
@@ -290,8 +290,8 @@ describe('the argument of a watch', () => {
     );
   });
 
-  it('stays invalid if one of its fields is', () => {
-    const [request] = fc.sample(watchRequest, 1);
+  it('stays invalid if one of its fields is', async () => {
+    const [request] = await fc.sample(watchRequest, { numRuns: 1 });
     for (const invalid of invalidFields) {
       const bytes = encodeWatchRequest({ ...request!, ...invalid });
       expect(() => decodeWatchRequest(bytes), Object.entries(invalid).join()).toThrow(/must be/);

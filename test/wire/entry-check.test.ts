@@ -42,8 +42,8 @@ const rejection = (payload: Uint8Array, software = currentFormatSupport) =>
   thrownErrorIfAny(() => checkEntryPayload(payload, software));
 
 describe('an entry', () => {
-  it('of any valid commands is accepted', () => {
-    fc.assert(
+  it('of any valid commands is accepted', async () => {
+    await fc.assert(
       fc.property(fc.array(command, { maxLength: 5 }), (commands) => {
         // A raise names the level of its entry.
         const ofEntry = commands.map((one) => (one.kind === 'raiseFormat' ? { ...one, level: max } : one));
@@ -76,10 +76,10 @@ describe('an entry', () => {
     }
   });
 
-  it('with forged command bytes is rejected, or can be decoded', () => {
+  it('with forged command bytes is rejected, or can be decoded', async () => {
     const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 3 });
     let taken = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(command, edits, (original, changes) => {
         // Whether a raise names the level of its entry is for the check alone.
         fc.pre(original.kind !== 'raiseFormat');
@@ -96,10 +96,10 @@ describe('an entry', () => {
     expect(taken).toBeGreaterThan(10);
   });
 
-  it('of any bytes is refused, or can be decoded', () => {
+  it('of any bytes is refused, or can be decoded', async () => {
     const base = encodeEntryPayload(times, max, [put, expire, close], [ada, undefined, undefined]);
     const edits = fc.array(fc.tuple(fc.nat(base.length - 1), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), edits), (given) => {
         const payload = given instanceof Uint8Array ? given : Buffer.from(base);
         if (!(given instanceof Uint8Array)) for (const [at, byte] of given) payload[at] = byte;

@@ -33,9 +33,9 @@ const { max } = formatLevels;
 const decode = (payload: Uint8Array): EntryContent => decodeEntryPayload(payload, currentFormatSupport);
 
 describe('entry payloads', () => {
-  it('round trip', () => {
+  it('round trip', async () => {
     const entry = fc.tuple(fc.record({ clusterTimeMs: uint, wallTimeMs: uint }), fc.array(command, { maxLength: 5 }));
-    fc.assert(
+    await fc.assert(
       fc.property(entry, ([tag, commands]) => {
         fc.pre(commands.every((item) => encodeCommand(item).length < 50_000));
         const payload = encodeEntryPayload(tag, 1, commands.map(encodeCommand));
@@ -46,7 +46,7 @@ describe('entry payloads', () => {
     );
   });
 
-  it('round trip with the principals of their commands', () => {
+  it('round trip with the principals of their commands', async () => {
     const principal = fc.option(fc.constantFrom(ada, 'x', 'y'.repeat(kvLimits.principalBytesMax)), {
       nil: undefined,
     });
@@ -54,7 +54,7 @@ describe('entry payloads', () => {
       return one.kind === 'client' && name !== undefined ? { ...one, principal: name } : one;
     });
     let tagged = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(named, { maxLength: 5 }), (commands) => {
         const encoded = commands.map(encodeCommand);
         fc.pre(encoded.every((bytes) => bytes.length < 50_000));
@@ -75,7 +75,7 @@ describe('entry payloads', () => {
     );
   });
 
-  it('round trip with tags that repeat or differ in a single byte', () => {
+  it('round trip with tags that repeat or differ in a single byte', async () => {
     const tag = fc.record({
       principal: fc.constantFrom(undefined, 'a', 'b', ada, `${ada.slice(0, -1)}m`, `K${ada.slice(1)}`),
       authorization: fc.constantFrom(
@@ -85,7 +85,7 @@ describe('entry payloads', () => {
         { accessRevision: 2, isRoot: false },
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(tag, fc.integer({ min: 1, max: 3 })), { size: 'medium' }), (repeats) => {
         const tags = repeats.flatMap(([one, count]) => Array.from({ length: count }, () => one));
         const payload = encodeEntryPayload(

@@ -59,8 +59,8 @@ function append(entries: number, payloadBytes: number): PeerFrame {
 }
 
 describe('round trips', () => {
-  it('of peer frames', () => {
-    fc.assert(
+  it('of peer frames', async () => {
+    await fc.assert(
       fc.property(fc.array(peerFrame, { maxLength: 6 }), (frames) => {
         expect(plain(decodePeerFrames(encodePeerFrames(frames)))).toEqual(plain(frames));
       }),
@@ -68,8 +68,8 @@ describe('round trips', () => {
     );
   });
 
-  it('of client frames', () => {
-    fc.assert(
+  it('of client frames', async () => {
+    await fc.assert(
       fc.property(fc.array(clientFrame, { maxLength: 6 }), (frames) => {
         expect(plain(decodeClientFrames(encodeClientFrames(frames)))).toEqual(plain(frames));
       }),
@@ -77,8 +77,8 @@ describe('round trips', () => {
     );
   });
 
-  it('of server frames', () => {
-    fc.assert(
+  it('of server frames', async () => {
+    await fc.assert(
       fc.property(fc.array(serverFrame, { maxLength: 6 }), (frames) => {
         expect(plain(decodeServerFrames(encodeServerFrames(frames)))).toEqual(plain(frames));
       }),
@@ -95,9 +95,9 @@ describe('round trips', () => {
     expect(plain(decodeClientFrames(view))).toEqual(plain(frames));
   });
 
-  it('split into messages, in order, for any frames', () => {
+  it('split into messages, in order, for any frames', async () => {
     const sizes = fc.array(fc.constantFrom(10, 1_000, 100_000, 300_000), { maxLength: 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(sizes, (lengths) => {
         const frames = lengths.map((length, requestId): ServerFrame => ({
           kind: 'getResponse',
@@ -137,7 +137,7 @@ describe('a command that is written into its message', () => {
     return writeOf({ kind: 'client', session, operation: { kind: 'put', key: 'k', value } }, 1);
   };
 
-  it('gives the same bytes as a pre-encoded one, among gets and among any frames', () => {
+  it('gives the same bytes as a pre-encoded one, among gets and among any frames', async () => {
     const write = fc.oneof(
       fc.tuple(clientCommand, fc.nat()).map(([command, id]) => writeOf(command as ClientCommand, id)),
       fc.constantFrom(0, 200, 9_000, 70_000).map((length) => putOf(new Uint8Array(length).fill(7))),
@@ -146,7 +146,7 @@ describe('a command that is written into its message', () => {
       const other = frames.filter(({ kind }) => kind !== 'write').map((frame) => [frame, frame] as Pair);
       return fc.array(fc.oneof(write, other), { maxLength: 20, size: 'max' });
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(beside(clientFrameOf.get), beside(clientFrame)), (pairs) => {
         const message = encodeOutgoingFrames(pairs.map(([outgoing]) => outgoing));
         expect(Buffer.compare(message, encodeClientFrames(pairs.map(([, encoded]) => encoded)))).toBe(0);

@@ -60,8 +60,8 @@ function checkHarmless(protocol: Protocol, bytes: Uint8Array): void {
 }
 
 describe.each(protocols)('$name frames', (protocol) => {
-  it('truncated anywhere are rejected', () => {
-    fc.assert(
+  it('truncated anywhere are rejected', async () => {
+    await fc.assert(
       fc.property(protocol.message, fc.nat(), (message, at) => {
         const cuts = message.length < 400 ? message.keys() : [at % message.length];
         for (const length of cuts) {
@@ -72,12 +72,12 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with any bytes changed are harmless', () => {
+  it('with any bytes changed are harmless', async () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), {
       minLength: 1,
       maxLength: 4,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(protocol.message, changes, (message, list) => {
         const changed = Uint8Array.from(message);
         for (const [at, byte] of list) changed[at % Math.min(changed.length, 300)] = byte;
@@ -87,8 +87,8 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with an unexpected value at any position are harmless, and errors name the frame and position', () => {
-    fc.assert(
+  it('with an unexpected value at any position are harmless, and errors name the frame and position', async () => {
+    await fc.assert(
       fc.property(protocol.message, fc.nat(), fc.nat(), fc.constantFrom(...oddValues), (message, f, p, odd) => {
         const frames = unpackArray(message).map((frame) => [...(frame as WireValue[])]);
         const at = f % frames.length;
@@ -106,8 +106,8 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with an unexpected value inside a list are harmless', () => {
-    fc.assert(
+  it('with an unexpected value inside a list are harmless', async () => {
+    await fc.assert(
       fc.property(protocol.message, fc.nat(), fc.constantFrom(...oddValues), (message, p, odd) => {
         const frames = unpackArray(message).map((frame) =>
           (frame as WireValue[]).map((value) => {
@@ -123,8 +123,8 @@ describe.each(protocols)('$name frames', (protocol) => {
     );
   });
 
-  it('with a wrong length or number are rejected, except a hello with extra positions', () => {
-    fc.assert(
+  it('with a wrong length or number are rejected, except a hello with extra positions', async () => {
+    await fc.assert(
       fc.property(protocol.message, fc.constantFrom(-1, 1), (message, change) => {
         const frames = unpackArray(message).map((frame) => {
           const positions = frame as WireValue[];
@@ -152,8 +152,8 @@ describe.each(protocols)('$name frames', (protocol) => {
     expect(thrownErrorIfAny(() => protocol.decode(new Uint8Array()))?.code).toBe('PROTOCOL');
   });
 
-  it('random bytes are refused', () => {
-    fc.assert(
+  it('random bytes are refused', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 200 }), (bytes) => checkHarmless(protocol, bytes)),
       { numRuns: iterations(1_000) },
     );
@@ -179,12 +179,12 @@ describe.each(protocols)('$name frames', (protocol) => {
   });
 });
 
-describe('a hello', () => {
+describe('a hello', async () => {
   const text = new Uint8Array(3);
   const hellos = [
-    { name: 'peer', decode: decodePeerFrames, frames: fc.sample(peerFrame, { numRuns: 500, seed: 1 }) },
-    { name: 'client', decode: decodeClientFrames, frames: fc.sample(clientFrame, { numRuns: 500, seed: 1 }) },
-    { name: 'server', decode: decodeServerFrames, frames: fc.sample(serverFrame, { numRuns: 500, seed: 1 }) },
+    { name: 'peer', decode: decodePeerFrames, frames: await fc.sample(peerFrame, { numRuns: 500, seed: 1 }) },
+    { name: 'client', decode: decodeClientFrames, frames: await fc.sample(clientFrame, { numRuns: 500, seed: 1 }) },
+    { name: 'server', decode: decodeServerFrames, frames: await fc.sample(serverFrame, { numRuns: 500, seed: 1 }) },
   ].map(({ name, decode, frames }) => {
     const hello = frames.find((frame) => frame.kind === 'hello');
     assert(hello !== undefined, `no hello among the ${name} frames`);

@@ -20,9 +20,9 @@ function frameOf([length, isLast]: [number, boolean], at: number): ServerFrame {
   return { kind: 'getResponse', requestId: at + 1, revision: 2, record };
 }
 
-test('large values among small ones keep their positions, in messages of bounded size', () => {
+test('large values among small ones keep their positions, in messages of bounded size', async () => {
   let splitCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(lengths, fc.boolean()), { maxLength: 100, size: 'max' }), (shapes) => {
       const frames = shapes.map(frameOf);
       const messages = encodeMessages(frames, codec);

@@ -81,7 +81,7 @@ describe('scan', () => {
     );
   });
 
-  it('passes whatever is packed, which then unpacks to the same', () => {
+  it('passes whatever is packed, which then unpacks to the same', async () => {
     const { value } = fc.letrec<{ value: WireValue }>((tie) => ({
       value: fc.oneof(
         { depthSize: 'small', withCrossShrink: true },
@@ -89,7 +89,7 @@ describe('scan', () => {
         fc.array(tie('value'), { maxLength: 20 }),
       ) as fc.Arbitrary<WireValue>,
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value), (values) => {
         const depth = (item: WireValue): number =>
           Array.isArray(item) ? 1 + Math.max(0, ...(item as WireValue[]).map(depth)) : 0;
@@ -100,12 +100,12 @@ describe('scan', () => {
     );
   });
 
-  it('never passes what the unpacker then fails on, for any bytes', () => {
+  it('never passes what the unpacker then fails on, for any bytes', async () => {
     const token = fc.oneof(
       fc.constantFrom(0x91, 0x92, 0x93, 0xc0, 0xc4, 0xd9, 0xdc, 0xcb, 0xcf, 0xa1, 0x40, 0x7f),
       fc.integer({ min: 0, max: 255 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(token, { maxLength: 60 }), (bytes) => {
         const input = Uint8Array.from(bytes);
         if (thrownErrorIfAny(() => validateMsgpack(input)) !== undefined) return;

@@ -39,8 +39,8 @@ describe('the hash of a chunk', () => {
     expect(hashChunk('history', 1, [record('a'), record('b')])).toBe(hashes[0]);
   });
 
-  it('changes with any bit of any value', () => {
-    fc.assert(
+  it('changes with any bit of any value', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(), (bytes, at) => {
         const changed = Uint8Array.from(bytes);
         const index = (at >> 3) % bytes.length;

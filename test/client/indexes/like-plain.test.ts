@@ -81,7 +81,7 @@ describe('compared with a plain collection', () => {
         { minLength: 6, maxLength: 10 },
       ),
     );
-    const property = fc.asyncProperty(fc.array(fc.oneof(...bursts), { minLength: 3, maxLength: 4 }), async (groups) => {
+    const property = fc.property(fc.array(fc.oneof(...bursts), { minLength: 3, maxLength: 4 }), async (groups) => {
       const calls = groups.flat();
       expect(await outcomesOf(indexedUsers, calls)).toEqual(await outcomesOf(plainUsers, calls));
     });

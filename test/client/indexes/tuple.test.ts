@@ -18,7 +18,7 @@ const kinds = [
 const ranksOf = (part: unknown): number[] =>
   typeof part === 'string' ? [...[...part].map((character) => character.codePointAt(0) ?? 0), -1] : [Number(part)];
 
-test('the bytes of two keys compare as their parts do', () => {
+test('the bytes of two keys compare as their parts do', async () => {
   const pairs = fc.array(fc.oneof(...kinds.map((kind) => fc.tuple<unknown[]>(kind, kind))), {
     minLength: 1,
     maxLength: 3,
@@ -31,7 +31,7 @@ test('the bytes of two keys compare as their parts do', () => {
     expect(leftBytes.compare(rightBytes)).toBe(at < 0 ? 0 : left[at] < right[at] ? -1 : 1);
     expect(leftBytes.includes('!!')).toBe(false);
   });
-  fc.assert(property, { numRuns: iterations(20_000) });
+  await fc.assert(property, { numRuns: iterations(20_000) });
 });
 
 test('the stored form is the documented one', () => {

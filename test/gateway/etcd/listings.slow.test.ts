@@ -72,7 +72,9 @@ test('a listing holds what gets return, at any revision and only with the right 
   }
   const peek = vi.spyOn(KeyCache.prototype, 'peek');
   const listings: { state: (typeof states)[number]; options: Options; found: Received<'KV.Range'>; end: string }[] = [];
-  for (const [options, at, isHalf] of fc.sample(fc.tuple(anyOptions, fc.nat(3), fc.boolean()), iterations(2_000, 60))) {
+  for (const [options, at, isHalf] of await fc.sample(fc.tuple(anyOptions, fc.nat(3), fc.boolean()), {
+    numRuns: iterations(2_000, 60),
+  })) {
     const state = states[at] as (typeof states)[number];
     const end = isHalf ? 'app/45' : appRange.range_end;
     const request = { ...options, key: appRange.key, range_end: end, revision: state.revision };

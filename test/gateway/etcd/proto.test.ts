@@ -122,7 +122,7 @@ describe('protobuf', () => {
     expect(encodeMessage('RangeRequest', decodeMessage('RangeRequest', limitField))).toEqual(limitField);
   });
 
-  test('corrupt input is decoded to a message that can be encoded, or is rejected with a status', () => {
+  test('corrupt input is decoded to a message that can be encoded, or is rejected with a status', async () => {
     const edits = fc.array(fc.tuple(fc.nat(60), fc.nat(255)), { minLength: 1, maxLength: 4 });
     const property = fc.property(edits, fc.nat(400), (changes, length) => {
       const input = encodeMessage('TxnRequest', sample).slice(0, length < 200 ? undefined : length - 200);
@@ -135,7 +135,7 @@ describe('protobuf', () => {
       }
       return encodeMessage('TxnRequest', decoded) instanceof Uint8Array;
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 });
 
@@ -149,7 +149,7 @@ describe('gRPC framing', () => {
     return messages;
   }
 
-  test('messages arrive whole and unchanged however the stream is cut', () => {
+  test('messages arrive whole and unchanged however the stream is cut', async () => {
     const property = fc.property(fc.array(fc.uint8Array({ maxLength: 100, size: 'max' })), cuts, (messages, sizes) => {
       const reader = new FrameReader(100);
       const found = readAll(reader, Buffer.concat(messages.flatMap((one) => [framePrefix(one.length), one])), sizes);
@@ -159,10 +159,10 @@ describe('gRPC framing', () => {
         messages.every((one, at) => found[at]?.equals(one))
       );
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  test('noise is rejected with a status, or held in bounded memory', () => {
+  test('noise is rejected with a status, or held in bounded memory', async () => {
     const noise = fc.array(fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(255) }), {
       maxLength: 300,
       size: 'max',
@@ -176,7 +176,7 @@ describe('gRPC framing', () => {
         return error instanceof EtcdError;
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   test('timeouts and status messages', () => {

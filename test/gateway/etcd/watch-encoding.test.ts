@@ -37,8 +37,8 @@ const event = fc.record(
   { requiredKeys: [] },
 );
 
-test('the fast encoder of events gives the bytes of the general encoder', () => {
-  fc.assert(
+test('the fast encoder of events gives the bytes of the general encoder', async () => {
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 4 }), (events) => {
       expect(toHex(encodeEvents(events))).toBe(toHex(encodeMessage('WatchResponse', { events })));
     }),
@@ -67,9 +67,9 @@ const response = fc.record(
   { requiredKeys: [] },
 );
 
-test('the fast encoder of a watch response gives the bytes of the general encoder, or none', () => {
+test('the fast encoder of a watch response gives the bytes of the general encoder, or none', async () => {
   let encodedCount = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(response, fc.nat(5), (given, prefixBytes) => {
       const fast = tryEncodeWatchResponse(given, prefixBytes);
       if (fast === undefined) return;
@@ -88,27 +88,30 @@ test.each([
     { kvs: fc.array(keyValue, { maxLength: 3 }), more: fc.boolean(), count: signedNumber },
   ],
   ['PutResponse', tryEncodePutResponse, { prev_kv: rarely(keyValue) }],
-] as const)('the fast encoder of a %s gives the bytes of the general encoder, or none', (name, encode, fields) => {
-  let encodedCount = 0;
-  fc.assert(
-    fc.property(fc.record({ header, ...fields }, { requiredKeys: [] }), fc.nat(5), (given, prefixBytes) => {
-      const fast = encode(given, prefixBytes);
-      if (fast === undefined) return;
-      encodedCount++;
-      expect(toHex(fast)).toBe(toHex(encodeMessage(name, given, new Uint8Array(prefixBytes))));
-    }),
-    { numRuns: iterations(10_000, 300) },
-  );
-  expect(encodedCount).toBeGreaterThan(50);
-});
+] as const)(
+  'the fast encoder of a %s gives the bytes of the general encoder, or none',
+  async (name, encode, fields) => {
+    let encodedCount = 0;
+    await fc.assert(
+      fc.property(fc.record({ header, ...fields }, { requiredKeys: [] }), fc.nat(5), (given, prefixBytes) => {
+        const fast = encode(given, prefixBytes);
+        if (fast === undefined) return;
+        encodedCount++;
+        expect(toHex(fast)).toBe(toHex(encodeMessage(name, given, new Uint8Array(prefixBytes))));
+      }),
+      { numRuns: iterations(10_000, 300) },
+    );
+    expect(encodedCount).toBeGreaterThan(50);
+  },
+);
 
-test('a list of key-values gives the bytes of the general encoder, which encodes a list of one', () => {
+test('a list of key-values gives the bytes of the general encoder, which encodes a list of one', async () => {
   const anyKeyValue = fc.oneof(
     { weight: 20, arbitrary: keyValue },
     { weight: 1, arbitrary: fc.constant({ lease: -1 }) },
   );
   const prefix = Buffer.from('prefix');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyKeyValue, { maxLength: 7 }), number, fc.boolean(), (kvs, count, more) => {
       const header = { revision: count };
       const parts = [{ header }, ...kvs.map((each) => ({ kvs: [each] })), { more, count }];

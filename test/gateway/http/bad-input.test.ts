@@ -222,7 +222,7 @@ test('an unknown outcome is 504 with every code, and no other outcome is', () =>
 });
 
 describe('fuzzing', () => {
-  const check = (property: fc.IProperty<[string]>): void => fc.assert(property, { numRuns: iterations(300) });
+  const check = (property: fc.Property<[string]>): Promise<void> => fc.assert(property, { numRuns: iterations(300) });
   const textOf = (...parts: string[]) =>
     fc
       .array(
@@ -243,8 +243,8 @@ describe('fuzzing', () => {
     }
   };
 
-  test('a query that is accepted means what it means to URLSearchParams', () => {
-    check(
+  test('a query that is accepted means what it means to URLSearchParams', async () => {
+    await check(
       fc.property(textOf('&', '=', '+', '%', '%2B', '%26', '%3d', '%25', '4', '1', 'key'), (query) => {
         const pairs: string[][] = [];
         if (attempt(() => [forEachParameter(query, (...pair) => pairs.push(pair))]) === undefined) return;
@@ -254,7 +254,7 @@ describe('fuzzing', () => {
     );
   });
 
-  test('a target is routed or rejected', () => {
+  test('a target is routed or rejected', async () => {
     const router = new Router(routes);
     const parts = textOf(
       '/kv',
@@ -272,7 +272,7 @@ describe('fuzzing', () => {
       'limit=',
       'cursor=',
     );
-    check(
+    await check(
       fc.property(parts, (target) => {
         const [path = '', query = ''] = `/v1${target}`.split('?');
         const match = attempt(() => router.match('GET', path));
@@ -288,14 +288,14 @@ describe('fuzzing', () => {
     );
   });
 
-  test('a header is understood or rejected, and never ignored', () => {
+  test('a header is understood or rejected, and never ignored', async () => {
     const parsers = {
       'if-match': parseCondition,
       'if-none-match': parseCondition,
       'kvorum-guard': parseGuard,
       'idempotency-key': parseIdempotencyKey,
     };
-    check(
+    await check(
       fc.property(textOf('"', 'W/', '*', '1', '0', ' ', ',', '%ff', '%', '"7"', '\xff'), (value) => {
         for (const [name, parse] of Object.entries(parsers))
           expect(attempt(() => parse({ [name]: value }) ?? 'ignored')).not.toBe('ignored');
@@ -304,8 +304,8 @@ describe('fuzzing', () => {
     );
   });
 
-  test('a cursor is decoded only from its exact encoding', () => {
-    check(
+  test('a cursor is decoded only from its exact encoding', async () => {
+    await check(
       fc.property(fc.string({ unit: 'binary-ascii', minLength: 1 }), (key) => {
         const text = encodeCursor({ revision: 7, key });
         expect(decodeCursor(text)).toEqual({ revision: 7, key });
@@ -315,9 +315,9 @@ describe('fuzzing', () => {
     );
   });
 
-  test('JSON that is accepted means what it means to JSON.parse', () => {
-    check(fc.property(fc.json(), (text) => void expect(parseJsonStrictly(text)).toEqual(JSON.parse(text))));
-    check(
+  test('JSON that is accepted means what it means to JSON.parse', async () => {
+    await check(fc.property(fc.json(), (text) => void expect(parseJsonStrictly(text)).toEqual(JSON.parse(text))));
+    await check(
       fc.property(textOf('{', '}', '[', ']', '"a"', ':', ',', '1', '-', '.', 'e', 'null', '"', '\\', ' '), (text) => {
         const outcome = (parse: (json: string) => unknown): unknown => {
           try {
@@ -331,7 +331,7 @@ describe('fuzzing', () => {
     );
   });
 
-  test('any document is a transaction or is rejected', () => {
+  test('any document is a transaction or is rejected', async () => {
     const names = fc.constantFrom(
       ...'put get delete deleteBase64 range transaction success value valueBase64 key prefix by min max increment version = lease'.split(
         ' ',
@@ -349,7 +349,7 @@ describe('fuzzing', () => {
     const documents = fc
       .tuple(fc.constantFrom('compare', 'success'), object)
       .map(([branch, item]) => JSON.stringify({ [branch]: [item] }));
-    check(
+    await check(
       fc.property(
         documents,
         (text) => void attempt(() => toTransactionOperation(parseJsonBody(Buffer.from(text), transactionSchema))),

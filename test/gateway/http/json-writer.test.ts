@@ -12,7 +12,7 @@ function encode(value: unknown): Buffer {
   return writeJsonBytes((output) => output.json(value));
 }
 
-test('any document is encoded as JSON.stringify encodes it', () => {
+test('any document is encoded as JSON.stringify encodes it', async () => {
   const longText = fc
     .tuple(fc.string({ unit: 'binary', minLength: 1 }), fc.constantFrom(1, 20_000, 60_000), fc.boolean())
     .map(([unit, bytes, isText]) => {
@@ -23,7 +23,7 @@ test('any document is encoded as JSON.stringify encodes it', () => {
   const record = fc.dictionary(fc.string(), leaf, { maxKeys: 3 });
   const item = fc.oneof({ arbitrary: fc.integer(), weight: 20 }, { arbitrary: fc.oneof(leaf, record), weight: 3 });
   const document = fc.record({ first: leaf, items: fc.array(item, { maxLength: 100, size: 'max' }), last: record });
-  fc.assert(
+  await fc.assert(
     fc.property(document, (value) => encode(value).toString() === JSON.stringify(value)),
     { numRuns: 30 },
   );

@@ -117,7 +117,7 @@ describe('a key', () => {
       const { [name]: text, [`${name}Base64`]: base64 = '' } = entry as Record<string, string>;
       return text === undefined ? Buffer.from(base64, 'base64') : Buffer.from(text);
     };
-    const roundTrip = fc.asyncProperty(bytes, bytes, async (key, value) => {
+    const roundTrip = fc.property(bytes, bytes, async (key, value) => {
       const encoded = percentEncode(key);
       await http.put(`/kv?key=${encoded}`, value);
       expect(Buffer.from((await kv.get(key))?.value ?? [])).toEqual(value);

@@ -59,10 +59,10 @@ describe('the memory budget', () => {
     expect(sizesOf(configOf(given))).toEqual(sizes);
   });
 
-  test('is never exceeded, and is rejected only if the parts cannot fit', () => {
+  test('is never exceeded, and is rejected only if the parts cannot fit', async () => {
     const part = fc.option(fc.integer({ min: 1, max: 100 }), { nil: undefined });
     const budget = fc.integer({ min: 16, max: 400 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ budget, cache: part, group: part, entries: part }), (given) => {
         const leastMebibytes = (given.cache ?? 1) + 4 * (given.group ?? 1) + (given.entries ?? 1);
         if (leastMebibytes > given.budget) {

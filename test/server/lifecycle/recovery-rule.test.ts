@@ -83,7 +83,7 @@ describe('a member that recovers', () => {
     expect(recovering.recordReport({ nodeId: 'n3', currentTerm: 1 })).toEqual({ kind: 'rebuild', termFloor: 8 });
   });
 
-  test('never starts below a term in which its vote may have elected a leader', () => {
+  test('never starts below a term in which its vote may have elected a leader', async () => {
     // Members and their terms on disk. `voters` elected a leader in `term` with n1's vote.
     const world = fc.record({
       members: fc.constantFrom(2, 3, 4, 5, 6, 7),
@@ -92,7 +92,7 @@ describe('a member that recovers', () => {
       damaged: fc.array(fc.boolean(), { minLength: 6, maxLength: 6 }),
       order: fc.array(fc.nat(), { minLength: 6, maxLength: 6 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(world, ({ members, term, terms, damaged, order }) => {
         const memberIds = Array.from({ length: members }, (_, i) => `n${i + 1}`);
         const others = memberIds.slice(1);

@@ -140,7 +140,7 @@ describe('a view', () => {
     ]);
   });
 
-  test('saves what a copy of the store would, whatever is written and compacted afterwards', () => {
+  test('saves what a copy of the store would, whatever is written and compacted afterwards', async () => {
     const key = fc.constantFrom('a', 'b', 'c');
     // Large values make the walks along history yield.
     const value = fc.oneof({ weight: 30, arbitrary: fc.constant('v') }, fc.constant('v'.repeat(300_000)));
@@ -151,7 +151,7 @@ describe('a view', () => {
     );
     const groups = fc.array(fc.array(operation, { maxLength: 12 }), { maxLength: 5 });
     const places = (versions: SavedVersion[]): string[] => versions.map((it) => `${it.key}@${it.revision}`);
-    fc.assert(
+    await fc.assert(
       fc.property(groups, groups, (before, after) => {
         const world = new World();
         const run = (group: (ClientOperation | 'compact')[]): void => (world.apply(...group), world.heartbeat());

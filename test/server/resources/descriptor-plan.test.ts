@@ -9,8 +9,8 @@ const plan = (limit: number, openCount = 20, peerCount = 2, clientsMax = 10_000)
   planDescriptors({ openFiles: { limit, source: 'the system', openCount }, peerCount, clientsMax });
 
 describe('descriptors', () => {
-  it('are never overcommitted, and go to the node itself first', () => {
-    fc.assert(
+  it('are never overcommitted, and go to the node itself first', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 100_000 }),
         fc.integer({ min: 10, max: 60 }),

@@ -166,7 +166,7 @@ describe('neither a follower nor a snapshot holds back truncation', () => {
   });
 });
 
-test('for any input, truncation only moves forward, never passes the store, and respects pins within their limits', () => {
+test('for any input, truncation only moves forward, never passes the store, and respects pins within their limits', async () => {
   const index = fc.integer({ min: 900, max: 2_000 });
   const property = fc.property(
     fc.record({
@@ -189,5 +189,5 @@ test('for any input, truncation only moves forward, never passes the store, and 
       if (times <= 4 && facts.pinned !== undefined) expect(found).toBeLessThanOrEqual(facts.pinned);
     },
   );
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

@@ -103,7 +103,7 @@ function restartAfterOlderRelease(bench: Bench): void {
   bench.restart();
 }
 
-test('the measured size equals the live data, across restarts and with writes during the scan', () => {
+test('the measured size equals the live data, across restarts and with writes during the scan', async () => {
   const key = fc.constantFrom('a', 'bb', 'ccc', 'd');
   const operations = fc.array(
     fc.oneof(
@@ -131,7 +131,7 @@ test('the measured size equals the live data, across restarts and with writes du
     bench.restart();
     expect(bench.machine.dataBytes).toBe(dataBytes);
   });
-  fc.assert(property, { numRuns: iterations(400) });
+  await fc.assert(property, { numRuns: iterations(400) });
 });
 
 test('the quota warns, then rejects writes that add data, and a delete clears it without a compaction', () => {

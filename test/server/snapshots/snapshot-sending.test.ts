@@ -192,13 +192,13 @@ describe('faults at every point', () => {
   });
 });
 
-test('after any sequence of faults, the result is the state of a replica', () => {
+test('after any sequence of faults, the result is the state of a replica', async () => {
   const fault = fc.record({
     atMs: fc.integer({ min: 0, max: 120 }),
     kind: fc.constantFrom('cut', 'restartReceiver', 'restartSender', 'changeSender', 'write', 'lose', 'flip'),
   });
   const windowBytes = fc.constantFrom(0, 20_000, 1_048_576);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fault, { maxLength: 12 }), fc.boolean(), windowBytes, (faults, isSlow, window) => {
       const world = new World();
       world.windowBytes = window;

@@ -152,8 +152,8 @@ describe('ranges', () => {
     }
   });
 
-  test('are found by the keys they contain, after any additions and removals', () => {
-    fc.assert(
+  test('are found by the keys they contain, after any additions and removals', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.record({ span, who: fc.nat(3), adds: fc.boolean() })), fc.nat(), (steps, seed) => {
         const index = new RangeIndex<number>(seed);
         const all = new Map<string, { span: KeySpan; who: number }>();
@@ -181,8 +181,8 @@ describe('ranges', () => {
     );
   });
 
-  test('are merged into as few as possible, covering the same keys', () => {
-    fc.assert(
+  test('are merged into as few as possible, covering the same keys', async () => {
+    await fc.assert(
       fc.property(fc.array(span), (spans) => {
         const few = mergeSpans(spans);
         const holds = (all: readonly KeySpan[], key: string): number =>

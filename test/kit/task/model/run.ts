@@ -16,13 +16,13 @@ const repairRoundsMax = 20;
 export async function checkModel(count: number, seed: number, previousKit?: Kit): Promise<Map<string, number>> {
   const situations = new Map<string, number>();
   await fc.assert(
-    fc.asyncProperty(scenarios, (scenario) => runScenario(scenario, previousKit, situations)),
+    fc.property(scenarios, (scenario) => runScenario(scenario, previousKit, situations)),
     {
       numRuns: count,
       seed,
       endOnFailure: process.env['KVORUM_KIT_SHRINK'] !== '1',
       // Bias would make most scenarios small.
-      unbiased: true,
+      plugins: [fc.unbiased()],
     },
   );
   return situations;
