@@ -58,7 +58,7 @@ const limits = [
   [21, '10'],
 ];
 
-const versions = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'];
+const versions = ['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'];
 
 test.each(versions)('the data directories of %s open whole', async (version) => {
   const cwd = temporaryDirectory();

@@ -29,7 +29,7 @@ const keepMs = 100 * 365 * 86_400_000;
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const onceEach = (names: readonly (string | number)[]): object => Object.fromEntries(names.map((name) => [name, 1]));
 
-const sources = ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'].flatMap((version) => [
+const sources = ['0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'].flatMap((version) => [
   [version, 'data directory'],
   [version, 'backup'],
 ]);

@@ -1,4 +1,4 @@
-// The checked-in reports of the public surface: sorted text files with one item per line.
+// The public surface of the previous release: sorted text files with one item per line.
 
 import { readFileSync, writeFileSync } from 'node:fs';
 
@@ -18,10 +18,6 @@ export function missingFrom(surface: readonly string[], name: ReportName): strin
   return readReport(name).filter((item) => !present.has(item));
 }
 
-/** Adds what is new and returns how many items that is. Never removes, so it cannot hide a break. */
-export function extendReport(surface: readonly string[], name: ReportName): number {
-  const before = readReport(name);
-  const after = [...new Set([...before, ...surface])].sort();
-  writeFileSync(pathOf(name), `${after.join('\n')}\n`);
-  return after.length - before.length;
+export function writeReport(surface: readonly string[], name: ReportName): void {
+  writeFileSync(pathOf(name), `${[...new Set(surface)].sort().join('\n')}\n`);
 }

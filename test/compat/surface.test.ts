@@ -1,13 +1,15 @@
-// Nothing that a release offered at run time disappears. The types are checked in test/compat/surface-types.e2e.test.ts.
+// What the previous release offered at run time disappears only with an upgrade step. The types are checked in
+// test/compat/surface-types.e2e.test.ts.
 
 import { expect, test } from 'vitest';
+import { findSurprises } from './intended-differences.js';
 import { missingFrom } from './surface-report.js';
 import { runtimeSurface } from './surface-runtime.js';
 
 const surface = await runtimeSurface();
 
-test('every export, command, flag, code, metric, log event, setting and route of the report still exists', () => {
-  expect(missingFrom(surface, 'runtime')).toEqual([]);
+test('every export, command, flag, code, metric, log event, setting and route of the previous release exists or has an upgrade step', () => {
+  expect(findSurprises('runtime', missingFrom(surface, 'runtime'))).toEqual([]);
 });
 
 test.each([

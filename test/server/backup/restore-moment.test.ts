@@ -292,7 +292,7 @@ test.each([undefined, 1])('the keys of a range are read at a revision, with %s b
   expect(readdirSync(scratch)).toEqual([]);
 });
 
-test.each(['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'])(
+test.each(['0.1.0', '0.2.0', '0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0', '0.9.0'])(
   'a backup of %s has the keys that its client read in the past',
   async (name) => {
     const directory = directoryOf({});

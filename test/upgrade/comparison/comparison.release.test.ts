@@ -1,11 +1,11 @@
 // Runs small programs on the previous release and on this version, and fails on any difference that is not intended.
 
 import { afterEach, expect, test } from 'vitest';
+import { findSurprises } from '../../compat/intended-differences.js';
 import { root } from '../../e2e/doc-examples.js';
 import { cleanUpAll } from '../../e2e/processes.js';
 import { buildOf, previousRelease, releases } from '../builds.js';
-import { findSurprises } from './differences.js';
-import { intendedByProgram } from './intended.js';
+import { listDifferences } from './differences.js';
 import { bursts } from './programs/bursts.js';
 import { explore } from './programs/explore.js';
 import { gateways } from './programs/gateways.js';
@@ -39,5 +39,5 @@ test.for(programs)(`the program $name behaves as on ${previousRelease}`, async (
   const earlier = await buildOf(releases[previousRelease]);
   const [before, after] = await Promise.all([Run.observe(program, earlier), Run.observe(program, root)]);
   if (process.env['KVORUM_TEST_OBSERVATIONS']) for (const [path, value] of after) console.log(`${path}:`, value);
-  expect(findSurprises(before, after, intendedByProgram[program.name] ?? [])).toEqual([]);
+  expect(findSurprises(`comparison ${program.name}`, listDifferences(before, after))).toEqual([]);
 });

@@ -1,7 +1,7 @@
-// The comparison with the previous release passes only if the differences are exactly the listed ones.
+// The comparison with the previous release reports every value that differs.
 
 import { expect, test } from 'vitest';
-import { addObservation, findSurprises, type Change, type Observations } from './differences.js';
+import { addObservation, listDifferences, type Observations } from './differences.js';
 
 function observe(value: unknown): Observations {
   const observations: Observations = new Map();
@@ -9,8 +9,7 @@ function observe(value: unknown): Observations {
   return observations;
 }
 
-const compare = (before: unknown, after: unknown, changes: Record<string, Change> = {}): string[] =>
-  findSurprises(observe(before), observe(after), [{ reason: 'a test', changes }]);
+const compare = (before: unknown, after: unknown): string[] => listDifferences(observe(before), observe(after));
 
 test('a changed, added or removed value is reported with its path', () => {
   expect(compare({ codes: ['A', 'B'], gone: [], same: 1 }, { codes: ['A', 'C'], added: 0, same: 1 })).toEqual([
@@ -18,20 +17,6 @@ test('a changed, added or removed value is reported with its path', () => {
     'put.gone: "[]" → undefined',
     'put.added: undefined → 0',
   ]);
-});
-
-test('a listed difference passes only with exactly its values', () => {
-  expect(compare(1, 2, { put: [1, 2] })).toEqual([]);
-  expect(compare(1, 3, { put: [1, 2] })).toEqual(['put: 1 → 3', 'put: 1 → 2 is listed, but did not occur']);
-  expect(compare(1, 1, { put: [1, 2] })).toEqual(['put: 1 → 2 is listed, but did not occur']);
-});
-
-test('only a star in a listed path matches other text', () => {
-  const [before, after] = [
-    { a: { x: 1 }, b: { x: 1 }, bax: 1 },
-    { a: { x: 2 }, b: { x: 2 }, bax: 2 },
-  ];
-  expect(compare(before, after, { '*.x': [1, 2] })).toEqual(['put.bax: 1 → 2']);
 });
 
 test('a step cannot overwrite the observation of another', () => {

@@ -1,18 +1,7 @@
-// Compares what a program has observed on two builds, and checks the differences against the intended ones.
+// Compares what a program has observed on two builds.
 
 /** Each value is a scalar, under a path such as `a duplicate: result.code`. */
 export type Observations = Map<string, unknown>;
-
-/** The values on the previous release and on this version. A value that is missing is `undefined`. */
-export type Change = readonly [before: unknown, after: unknown];
-
-type Difference = readonly [path: string, change: Change];
-
-export interface IntendedDifference {
-  readonly reason: string;
-  /** By path, in which `*` stands for any text. */
-  readonly changes: Readonly<Record<string, Change>>;
-}
 
 export function addObservation(observations: Observations, path: string, value: unknown): void {
   if (typeof value === 'object' && value !== null && Object.keys(value).length > 0) {
@@ -23,29 +12,10 @@ export function addObservation(observations: Observations, path: string, value: 
   if (value !== undefined) observations.set(path, typeof value === 'object' ? JSON.stringify(value) : value);
 }
 
-/** Describes each difference that is not listed with exactly its values, and each listed one that did not occur. */
-export function findSurprises(
-  before: Observations,
-  after: Observations,
-  intended: readonly IntendedDifference[],
-): string[] {
-  const listed = intended.flatMap(({ changes }) => Object.entries(changes));
-  const found = [...new Set([...before.keys(), ...after.keys()])]
-    .map((path): Difference => [path, [before.get(path), after.get(path)]])
-    .filter(([, change]) => !Object.is(...change));
-  return [
-    ...found.filter((one) => !listed.some((entry) => matches(entry, one))).map(describe),
-    ...listed
-      .filter((entry) => !found.some((one) => matches(entry, one)))
-      .map((entry) => `${describe(entry)} is listed, but did not occur`),
-  ];
-}
-
-function matches([pattern, expected]: Difference, [path, change]: Difference): boolean {
-  const source = pattern.replace(/[^\w *]/g, '\\$&').replaceAll('*', '.*');
-  return new RegExp(`^${source}$`).test(path) && change.every((value, at) => Object.is(value, expected[at]));
-}
-
-function describe([path, change]: Difference): string {
-  return `${path}: ${change.map((value) => (value === undefined ? 'undefined' : JSON.stringify(value))).join(' → ')}`;
+/** One line for each path whose value differs, with the value on the previous release and that on this version. */
+export function listDifferences(before: Observations, after: Observations): string[] {
+  const show = (value: unknown): string => JSON.stringify(value) ?? 'undefined';
+  return [...new Set([...before.keys(), ...after.keys()])]
+    .filter((path) => !Object.is(before.get(path), after.get(path)))
+    .map((path) => `${path}: ${show(before.get(path))} → ${show(after.get(path))}`);
 }
