@@ -494,16 +494,6 @@ export interface Leases {
   keepAlive(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
 
   /**
-   * An older name of `keepAlive`.
-   *
-   * @example
-   * ```ts
-   * await using registration = await kv.keep((lease) => kv.put('up', '', { lease }), { ttlMs: 15_000 });
-   * ```
-   */
-  keep(register: RegisterFunction, options: LeaseOptions): Promise<Registration>;
-
-  /**
    * Grants a lease that is not renewed automatically, and returns its id. It expires `ttlMs` after it was
    * granted or last renewed with `keepLeaseAlive`, which suits short-lived processes. Fails as `lease` does.
    *
@@ -526,16 +516,6 @@ export interface Leases {
    * ```
    */
   keepLeaseAlive(lease: LeaseLike, options?: WriteOptions): Promise<void>;
-
-  /**
-   * An older name of `keepLeaseAlive`.
-   *
-   * @example
-   * ```ts
-   * await kv.keepLease(await kv.grantLease({ ttlMs: 60_000 }));
-   * ```
-   */
-  keepLease(lease: LeaseLike, options?: WriteOptions): Promise<void>;
 
   /**
    * Lists the leases that this client may use, ordered by id: all leases of its user, and those granted to

@@ -330,8 +330,6 @@ export interface LockOptions {
    * number. 1 to 1,000; default 1. Above 1 it cannot be combined with `shared`.
    */
   readonly permits?: number | undefined;
-  /** An older name of `permits`. If both are set, they must be equal. */
-  readonly places?: number | undefined;
   /** Cancels waiting with ABORTED. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -582,10 +580,8 @@ export const optionNames = {
   scopePutStamped: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs'>>({ lease: true, ttlMs: true }),
   lease: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
   keepAlive: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
-  keep: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
   grantLease: fieldNames<LeaseOptions>({ ttlMs: true, ...writeOptionNames }),
   keepLeaseAlive: fieldNames<WriteOptions>(writeOptionNames),
-  keepLease: fieldNames<WriteOptions>(writeOptionNames),
   leases: fieldNames<CallOptions>(callOptionNames),
   leaseKeys: fieldNames<CallOptions>(callOptionNames),
   revokeLease: fieldNames<WriteOptions>(writeOptionNames),
@@ -595,7 +591,6 @@ export const optionNames = {
     waitMs: true,
     shared: true,
     permits: true,
-    places: true,
     signal: true,
   }),
   tryLock: fieldNames<TryLockOptions>({
@@ -603,7 +598,6 @@ export const optionNames = {
     lease: true,
     shared: true,
     permits: true,
-    places: true,
     signal: true,
   }),
   release: fieldNames<CallOptions>(callOptionNames),

@@ -103,7 +103,7 @@ test("no protocol renews or lists a lease without the right to the lease's keys"
     stream.halfClose();
     const listed = (await node.call('Lease.LeaseLeases', {}, { token })).leases.length;
     const { status } = await http.post(`/leases/${id}/keep`, {}, as(token));
-    return [await stream.ended(), status, await codeOf(kv.keepLease(id)), listed];
+    return [await stream.ended(), status, await codeOf(kv.keepLeaseAlive(id)), listed];
   };
   const refused = ['7 etcdserver: permission denied', 404, 'LEASE_NOT_FOUND', 0];
   expect([await renew(ada), await renew(bob)]).toEqual([['OK', 200, 'OK', 1], refused]);

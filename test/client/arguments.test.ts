@@ -76,7 +76,6 @@ const ofLock = {
   waitMs: 'count',
   shared: 'flag',
   permits: 'count',
-  places: 'count',
   signal: 'signal',
 } as const;
 const ofSelection = { prefix: 'bytes', start: 'bytes', end: 'bytes' } as const;
@@ -176,10 +175,8 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
   raiseRevision: { given: [[1, 'count']], options: ofWrite },
   lease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
   keepAlive: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
-  keep: { given: [[() => 'done', 'function']], options: { ttlMs: 'other', ...ofWrite } },
   grantLease: { given: [], options: { ttlMs: 'other', ...ofWrite } },
   keepLeaseAlive: { given: [[7, 'lease']], options: ofWrite },
-  keepLease: { given: [[7, 'lease']], options: ofWrite },
   leases: { given: [], options: ofCall },
   leaseKeys: { given: [[7, 'lease']], options: ofCall },
   revokeLease: { given: [[7, 'lease']], options: ofWrite },
@@ -191,7 +188,6 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
       lease: 'other',
       shared: 'flag',
       permits: 'count',
-      places: 'count',
       signal: 'signal',
     },
   },

@@ -56,7 +56,7 @@ test('updates, history and leases are changed under a lock that is held, and und
       (guard) => kv.update('b', () => '1', { guard }),
       (guard) => kv.undo(revision, { guard }),
       (guard) => kv.compact(revision, { guard }),
-      (guard) => kv.keepLease(id, { guard }),
+      (guard) => kv.keepLeaseAlive(id, { guard }),
       (guard) => kv.revokeLease(id, { guard }),
       (guard) => lease.revoke({ guard }),
     ];

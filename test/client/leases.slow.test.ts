@@ -166,18 +166,18 @@ test('a lease without automatic renewal outlives its client, and any client can 
     await other.close();
     for (let kept = 0; kept < 4; kept++) {
       await cluster.advance(3_000);
-      await kv.keepLease(lease);
+      await kv.keepLeaseAlive(lease);
     }
     expect(await kv.leaseKeys(lease)).toEqual(['a']);
     expect(await lifeOf(kv, cluster, 'a')).toBeGreaterThan(4_500);
-    await expect(kv.keepLease(lease)).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', outcome: 'none' });
+    await expect(kv.keepLeaseAlive(lease)).rejects.toMatchObject({ code: 'LEASE_NOT_FOUND', outcome: 'none' });
   }));
 
 test('a registration is repeated after its lease is lost', () =>
   withCluster(async (kv, cluster) => {
     const other = cluster.client({ name: 'other' });
     const leases: Lease[] = [];
-    const registration = await other.keep(
+    const registration = await other.keepAlive(
       async (lease) => {
         leases.push(lease);
         await other.put('services/a', 'here', { lease });
@@ -199,7 +199,7 @@ test('a guarded registration is repeated only while the guard holds', () =>
   withCluster(async (kv, cluster) => {
     const guard = await kv.lock('jobs');
     const register = (lease: Lease): Promise<unknown> => kv.put('services/a', 'here', { lease });
-    const registration = await kv.keep(register, { ttlMs: 2_000, guard });
+    const registration = await kv.keepAlive(register, { ttlMs: 2_000, guard });
     await registration.lease?.revoke();
     await cluster.waitFor(() => registration.lease !== undefined);
     await guard.release();

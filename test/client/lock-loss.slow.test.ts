@@ -133,7 +133,7 @@ describe('closing a client', () => {
     release: async (kv) => (await kv.lock(name)).release(),
     lead: (kv) => kv.lead(name, (term) => once(term.signal, 'abort')),
     lease: (kv) => kv.lease({ ttlMs: 60_000 }),
-    keep: (kv) => kv.keep((lease) => kv.put('here', '', { lease }), { ttlMs: 60_000 }),
+    keep: (kv) => kv.keepAlive((lease) => kv.put('here', '', { lease }), { ttlMs: 60_000 }),
     barrier: (kv) => kv.barrier('start', { parties: 2 }),
     take: (kv) => kv.queue('mail').take(),
   };
@@ -168,7 +168,7 @@ test('a grant that is aborted on its way leaves no lease', () =>
 test('a registration that is closed while it registers again leaves nothing', () =>
   withCluster(async (kv, cluster) => {
     let runs = 0;
-    const registration = await kv.keep(
+    const registration = await kv.keepAlive(
       async (lease) => {
         await kv.put('here', '', { lease });
         if (++runs === 2) await cluster.advance(500);

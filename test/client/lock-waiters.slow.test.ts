@@ -39,7 +39,7 @@ describe('a waiter in a long wait queue', () => {
   test.each([
     { what: 'a lock', options: {}, value: '', holders: 1, compacts: false },
     { what: 'a lock without history', options: {}, value: '', holders: 1, compacts: true },
-    { what: 'a semaphore', options: { places: 3 }, value: 'places 3', holders: 3, compacts: false },
+    { what: 'a semaphore', options: { permits: 3 }, value: 'places 3', holders: 3, compacts: false },
     { what: 'a shared lock', options: { shared: true }, value: 'exclusive', holders: 1, compacts: false },
   ])('$what: keeps waiting for the holders when all between them give up', async (given) => {
     await using c = await testCluster({ nodes: 1 });
@@ -106,7 +106,7 @@ describe('a waiter in a long wait queue', () => {
         const shared = !isSemaphore && draw(3) === 0;
         const own = isSemaphore ? 100 : shared ? 1 : 300;
         const waitMs = draw(3) === 0 ? draw(100) : undefined;
-        const options = { ttlMs, waitMs, ...(isSemaphore ? { places: 3 } : { shared }) };
+        const options = { ttlMs, waitMs, ...(isSemaphore ? { permits: 3 } : { shared }) };
         const work = async (): Promise<void> => {
           heaviest = Math.max(heaviest, (weight += own));
           const { revision } = await kv.put(draw(4) === 0 ? `${name}/data` : 'other', '');
@@ -155,9 +155,9 @@ describe('the cost of acquiring a lock', () => {
   test.each([
     { what: 'a lock in one client', options: {}, isShared: true, hasIdler: false },
     { what: 'a lock across clients', options: {}, isShared: false, hasIdler: false },
-    { what: 'a semaphore in one client', options: { places: 3 }, isShared: true, hasIdler: false },
-    { what: 'a semaphore across clients', options: { places: 3 }, isShared: false, hasIdler: false },
-    { what: 'a semaphore with a holder that stays', options: { places: 3 }, isShared: false, hasIdler: true },
+    { what: 'a semaphore in one client', options: { permits: 3 }, isShared: true, hasIdler: false },
+    { what: 'a semaphore across clients', options: { permits: 3 }, isShared: false, hasIdler: false },
+    { what: 'a semaphore with a holder that stays', options: { permits: 3 }, isShared: false, hasIdler: true },
   ])('does not grow with the waiters of $what', async ({ options, isShared, hasIdler }) => {
     const few = await costOf(25, isShared ? 1 : 25, options, hasIdler);
     const many = await costOf(75, isShared ? 1 : 75, options, hasIdler);

@@ -314,13 +314,13 @@ describe('a lock', () => {
           return false;
         }
       };
-      const places = [await kv.lock('s', { places: 2 }), await kv.lock('s', { places: 2 })];
-      expect(await isFree('s', { places: 2 })).toBe(false);
-      const third = other.lock('s', { places: 2 });
+      const places = [await kv.lock('s', { permits: 2 }), await kv.lock('s', { permits: 2 })];
+      expect(await isFree('s', { permits: 2 })).toBe(false);
+      const third = other.lock('s', { permits: 2 });
       await places[0]?.release();
       expect((await third).isHeld).toBe(true);
-      const wrong = await errorOf(other.lock('s', { places: 3 }));
-      expect(wrong.message).toMatch(/it is used with places: 2, but was requested with places: 3/);
+      const wrong = await errorOf(other.lock('s', { permits: 3 }));
+      expect(wrong.message).toMatch(/it is used with permits: 2, but was requested with permits: 3/);
 
       const readers = [await kv.lock('rw', { shared: true }), await kv.lock('rw', { shared: true })];
       expect(await isFree('rw', { shared: true })).toBe(true);

@@ -15,7 +15,7 @@ const ttlMs = 1_000;
 interface Recipe {
   readonly name: string;
   /** For a semaphore; the other client takes all permits. */
-  readonly places?: number;
+  readonly permits?: number;
   run(kv: KvorumClient, c: TestCluster): Promise<unknown>;
 }
 
@@ -36,7 +36,7 @@ function writesTwice(options: LockOptions): Recipe['run'] {
 const recipes: readonly Recipe[] = [
   { name: 'a lock', run: writesTwice({}) },
   { name: 'a shared lock', run: writesTwice({ shared: true }) },
-  { name: 'a semaphore', places: 2, run: writesTwice({ places: 2 }) },
+  { name: 'a semaphore', permits: 2, run: writesTwice({ permits: 2 }) },
   {
     name: 'a lock by a lease of its client',
     run: async (kv) => {
@@ -64,7 +64,7 @@ const recipes: readonly Recipe[] = [
 /** Steps take some milliseconds each: sooner or later each of them is met. */
 const pausedAfterMs = Array.from({ length: 24 }, (_, i) => 1.5 * i);
 
-test.each(recipes)('$name is safe when paused at any moment', async ({ run, places }) => {
+test.each(recipes)('$name is safe when paused at any moment', async ({ run, permits }) => {
   let overtaken = 0;
   for (const [seed, afterMs] of pausedAfterMs.entries()) {
     await using c = await testCluster({ nodes: 3, seed });
@@ -73,8 +73,8 @@ test.each(recipes)('$name is safe when paused at any moment', async ({ run, plac
     const running = run(slow, c).catch((error: unknown) => error);
     await c.advance(afterMs);
     c.pause('slow');
-    const beside = places === undefined ? undefined : await kv.lock('jobs', { ttlMs, places });
-    const lock = await kv.lock('jobs', { ttlMs, places });
+    const beside = permits === undefined ? undefined : await kv.lock('jobs', { ttlMs, permits });
+    const lock = await kv.lock('jobs', { ttlMs, permits });
     await kv.put('state', `${lock.token}`, { guard: lock });
     await c.advance(3 * ttlMs);
     c.resume('slow');
@@ -167,7 +167,7 @@ test('the job of a paused worker is completed exactly once', async () => {
 
 test('the registration of a paused client expires, and returns when the client resumes', async () => {
   const ends = await atEachStep(async ({ c, slow, kv, stop }) => {
-    const keeping = slow.keep((lease) => slow.put('jobs/slow', '', { lease }), { ttlMs });
+    const keeping = slow.keepAlive((lease) => slow.put('jobs/slow', '', { lease }), { ttlMs });
     const { ending } = await stop(keeping);
     expect(await kv.get('jobs/slow')).toBeUndefined();
     c.resume('slow');

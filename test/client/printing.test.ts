@@ -30,7 +30,7 @@ test('leases, locks, jobs and registrations', async () => {
   const job = await queue.take();
   expectShown(queue, { name: 'jobs' });
   expectShown(job, { key: job.key, token: job.token, entry: { value: 'pack' }, lease: { isAlive: true } });
-  const registration = await kv.keep(() => undefined, { ttlMs: 5_000 });
+  const registration = await kv.keepAlive(() => undefined, { ttlMs: 5_000 });
   expectShown(registration, { lease: { ttlMs: 5_000 } });
   expectShown(cluster, { seed: 1, nodes: ['n1'], leader: 'n1' });
 });

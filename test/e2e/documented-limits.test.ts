@@ -86,7 +86,7 @@ const ttlCalls: Record<string, (kv: Kvorum, ttlMs: number) => Promise<unknown>> 
   grantLease: (kv, ttlMs) => kv.grantLease({ ttlMs }),
   keep: async (kv, ttlMs) => {
     let registered = (): void => undefined;
-    const { lease } = await kv.keep(() => registered(), { ttlMs });
+    const { lease } = await kv.keepAlive(() => registered(), { ttlMs });
     // It must be able to register again, too.
     const again = new Promise<void>((resolve) => (registered = resolve));
     await lease?.revoke();
@@ -247,7 +247,7 @@ const probes: readonly Probe[] = [
     row: 'permits of a semaphore',
     name: 'withLock',
     isLocal: true,
-    run: (kv, places) => kv.withLock('locks/a', () => undefined, { places }),
+    run: (kv, permits) => kv.withLock('locks/a', () => undefined, { permits }),
   },
   {
     row: '… ranges per watch',

@@ -29,7 +29,7 @@ export const probes: readonly Probe[] = [
   {
     name: 'keepLease',
     level: commandLevels.keepLeases,
-    request: (kv) => kv.keepLease(7),
+    request: (kv) => kv.keepLeaseAlive(7),
     code: 'LEASE_NOT_FOUND',
   },
   {

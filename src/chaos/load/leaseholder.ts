@@ -98,7 +98,7 @@ export class Leaseholder {
       isAlive: () => clock.nowNs() < sentNs + safeTtlFraction * ttlMs * 1e6,
       shouldContinue: async () => {
         const nowNs = clock.nowNs();
-        if (nowNs < renewUntilNs && (await didSucceed(client.keepLease(id, context.callOptions())))) sentNs = nowNs;
+        if (nowNs < renewUntilNs && (await didSucceed(client.keepLeaseAlive(id, context.callOptions())))) sentNs = nowNs;
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.

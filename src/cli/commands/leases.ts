@@ -89,7 +89,7 @@ async function keepAlive(
   await runInterruptibly(async ({ signal }) => {
     let timeoutMs = flags.timeout;
     for (;;) {
-      await client.keepLease(id, { timeoutMs, signal });
+      await client.keepLeaseAlive(id, { timeoutMs, signal });
       const report = (await client.leases({ timeoutMs, signal })).find((one) => one.id === id);
       // The lease has expired since the renewal. The next renewal reports that.
       if (report === undefined) continue;

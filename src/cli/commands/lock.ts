@@ -101,7 +101,7 @@ async function holdLock(
       return 0;
     };
     const exitCode = await client
-      .withLock(name, run, { ttlMs, waitMs, shared, places, signal })
+      .withLock(name, run, { ttlMs, waitMs, shared, permits: places, signal })
       .catch(async (error: unknown) => {
         const isHeld = KvorumError.is(error, 'TIMEOUT') && error.details['waitMs'] !== undefined;
         const holder = isHeld ? await describeHolder(client, name) : undefined;

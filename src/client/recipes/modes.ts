@@ -44,7 +44,7 @@ export function findConflicting(
 export function checkMode(name: string, mode: ContenderMode, other: string): void {
   const isSemaphore = mode.startsWith('places') || other.startsWith('places');
   if (!isSemaphore || mode === other || mode === 'candidate') return;
-  const describeMode = (one: string): string => (one.startsWith('places') ? one.replace('places', 'places:') : one);
+  const describeMode = (one: string): string => (one.startsWith('places') ? one.replace('places', 'permits:') : one);
   const message = `lock ${name}: it is used with ${describeMode(other)}, but was requested with ${describeMode(mode)}; all callers must use the same number of permits`;
   throw new KvorumError('INVALID_ARGUMENT', message);
 }

@@ -1,20 +1,10 @@
-// The standard names `permits`, `keepAlive` and `keepLeaseAlive` behave like `places`, `keep` and `keepLease`.
+// `keepAlive`, `keepLeaseAlive`, and the bounds of `permits`.
 
 import { expect, test } from 'vitest';
 import { errorOf } from '../errors.js';
 import { withCluster } from '../testing/test-cluster-fixture.js';
 
-test('permits and places share one semaphore', () =>
-  withCluster(async (kv) => {
-    const first = await kv.lock('printers', { permits: 3 });
-    expect(await kv.tryLock('printers', { places: 3 })).toBeDefined();
-    expect(await kv.tryLock('printers', { permits: 3, places: 3 })).toBeDefined();
-    expect(await kv.tryLock('printers', { permits: 3 })).toBeUndefined();
-    await first.release();
-    expect(await kv.withLock('printers', (lock) => lock.isHeld, { permits: 3 })).toBe(true);
-  }));
-
-test.each([{ permits: 2, places: 3 }, { permits: 1, places: 2 }, { permits: 0 }, { permits: 2, shared: true }])(
+test.each([{ permits: 0 }, { permits: 2, shared: true }])(
   'a lock with %j is rejected, and the error names permits',
   (options) =>
     withCluster(async (kv) => {
