@@ -323,3 +323,20 @@ describe('a finished stream', () => {
       expect(Math.max(...sentAtMs)).toBeLessThan(dayMs);
     }));
 });
+
+test('what a release that ignored the seal has appended to a half-deleted stream is not lost', () =>
+  withNode(async (kv, cluster) => {
+    const [events, keys] = [log(kv, 'log/', schemas), new LogKeys('log/')];
+    const half = Array.from({ length: 501 }, () => added(0));
+    for (const expected of [0, 501]) await events.append('a', half, { expected });
+    await events.finish('a', { expected: 1_002 });
+    await cluster.skip(2 * dayMs);
+    await events.setRetention(dayMs);
+    await trim(kv, keys);
+    const seal = (await kv.get(keys.streamSealKey('a')))!;
+    await kv.delete(seal.key);
+    await events.append('a', [added(1)], { expected: 2 });
+    await kv.put(seal.key, seal.value);
+    await trimAll(kv, keys);
+    expect((await collect(events.read('a'))).map(({ version }) => version)).toEqual([1, 2, 3]);
+  }));

@@ -22,7 +22,7 @@ export interface SavedDirectory {
 
 /** `node` must be a former member that is down. */
 export function saveDirectoryOf(c: TestCluster, node: string): Promise<SavedDirectory> {
-  return c.standStill(
+  return c.awaitWithTimeStopped(
     save(
       assertDefined(
         c.machines.find(({ name }) => name === node),

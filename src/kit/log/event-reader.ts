@@ -153,7 +153,7 @@ export class EventReader {
   }
 }
 
-/** An earlier release ignores the seal, and what it appends to a half-deleted stream is not deleted. */
+/** Early releases ignored the seal, and what they appended to a half-deleted stream is not deleted. */
 function isBeingDeleted({ stream, version = 0 }: EventHeader, about: LogSettings | undefined): boolean {
   return about?.deleting !== undefined && stream === about.deleting.stream && version <= about.deleting.version;
 }

@@ -20,7 +20,7 @@ export function checkRetentionMs(value: unknown): number {
 export function checkWithinKeepMs(keys: LogKeys, { keepMs = Infinity }: LogSettings, retentionMs: number): void {
   if (retentionMs <= keepMs) return;
   throw invalidArgumentError(
-    `the retention of the log ${keys.prefix} cannot exceed the keepMs ${keepMs} that it was created with, because earlier releases still trim by that value; use a new prefix for a longer retention`,
+    `the retention of the log ${keys.prefix} cannot exceed the keepMs ${keepMs} that it was created with, which is its upper limit; use a new prefix for a longer retention`,
   );
 }
 

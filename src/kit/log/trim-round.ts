@@ -18,7 +18,7 @@ export const batchKeyBytesMax = 1_200_000;
 
 /**
  * For its response, a node reads what a transaction has deleted, unless it deleted only single keys that all existed.
- * Nodes up to 0.8.0 always do. A node reads single keys with small values at once, but takes several event-loop ticks
+ * A node reads single keys with small values at once, but takes several event-loop ticks
  * for each larger value and for each range.
  */
 export function isCheapToDeleteByKey({ value }: Pick<Entry, 'value'>): boolean {

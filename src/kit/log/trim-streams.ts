@@ -150,7 +150,7 @@ function addTailDeletion(
   deletion.success.push({ put: keys.streamSealKey(stream), value: sealValue });
 }
 
-/** An earlier release ignores the seal. If it has appended to the rest of the stream, that rest is kept. */
+/** Early releases ignored the seal. If one has appended to the rest of the stream, that rest is kept. */
 async function resumeDeletion(round: TrimRound, rest: StreamVersion): Promise<TrimOutcome> {
   const { kv, keys } = round;
   const [tail = { events: [], isRange: false }] = await readTails(kv, keys, [rest]);

@@ -4,7 +4,7 @@
 export interface ScheduleTiming {
   /** Five fields: minute, hour, day of the month, month and day of the week, such as `0 9 * * MON-FRI`. */
   readonly cron?: string | undefined;
-  /** The IANA time zone of `cron`, such as `Europe/Oslo`. Default `UTC`. */
+  /** The IANA time zone of `cron`, such as `Europe/Oslo`, or a fixed offset such as `+01:00`. Default `UTC`. */
   readonly timeZone?: string | undefined;
   /** Fires at each multiple of this interval in Unix time. From 1,000 to 366 days. */
   readonly everyMs?: number | undefined;

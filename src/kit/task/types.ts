@@ -485,7 +485,7 @@ export interface WorkerStatus {
   readonly blocked?: { readonly error: ErrorRecord; readonly sinceMs: number } | undefined;
   /** Present while the queue is paused. */
   readonly isPaused?: true | undefined;
-  /** Present while the queue has limits that workers of 0.2.0 ignore. */
+  /** Always absent. */
   readonly warning?: string | undefined;
 }
 
@@ -521,7 +521,7 @@ export interface OverdueHandler {
 /** The result of `limits`. */
 export interface QueueLimitStatus extends QueueLimits {
   readonly isPaused: boolean;
-  /** How many live workers ignore these limits, because they run 0.2.0. */
+  /** Always 0, because every worker follows the limits. */
   readonly ignoredBy: number;
   /** The first 100 overdue handlers, if there are any. Each counts towards `running`. */
   readonly overdue?: readonly OverdueHandler[] | undefined;
@@ -581,7 +581,7 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
   counts(): Promise<TaskCounts>;
   /**
    * Replaces the limits of the queue, for all workers and until the next call; `{}` removes them. It does not end a
-   * `pause`. Fails with CONFLICT while a worker of 0.2.0 is running, which would ignore them.
+   * `pause`.
    */
   limit(limits: QueueLimits): Promise<void>;
   /** Reads the limits, and whether the queue is paused. */

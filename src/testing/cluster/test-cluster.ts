@@ -358,8 +358,8 @@ export class TestCluster implements AsyncDisposable {
     return this.#clientProcessByName.get(host) ?? this.#requireMachine(host).process;
   }
 
-  /** Awaits `work` with virtual time stopped, even if other calls are pending. 0.2.0 has this name. @internal */
-  standStill<T>(work: Promise<T>): Promise<T> {
+  /** @internal For kvorum's own tests. Awaits `work` with virtual time stopped, even if other calls are pending. */
+  awaitWithTimeStopped<T>(work: Promise<T>): Promise<T> {
     return this.#time.awaitWithTimeStopped(work);
   }
 

@@ -17,6 +17,8 @@ test.each([
   ['0 12 13 * FRI', 'UTC', '2027-01-07T00:00', '01-08T12:00 01-13T12:00 01-15T12:00'],
   ['0 9 * * *', 'Asia/Kathmandu', '2027-01-01T00:00', '01-01T03:15'],
   ['0 * * * *', 'Asia/Kolkata', '2027-01-01T00:00', '01-01T00:30 01-01T01:30'],
+  ['0 9 * * *', '-05:30', '2027-01-01T00:00', '01-01T14:30'],
+  ['0 * * * *', '+05:45', '2027-01-01T00:00', '01-01T00:15 01-01T01:15'],
   // Oslo skips 02:00 to 03:00 on 28 March 2027, and repeats that hour on 31 October.
   ['0 9 * * *', 'Europe/Oslo', '2027-03-27T00:00', '03-27T08:00 03-28T07:00'],
   ['30 2 * * *', 'Europe/Oslo', '2027-03-27T00:00', '03-27T01:30 03-28T01:00 03-29T00:30'],
@@ -56,7 +58,7 @@ test.each([
   [{ cron: '*/0 * * * *' }, 'is invalid'],
   [{ cron: '0 0 30 2 *' }, 'no date matches'],
   [{ cron: '* * * * *', timeZone: 'Europe/Atlantis' }, 'IANA name'],
-  [{ cron: '* * * * *', timeZone: '+01:00' }, 'IANA name'],
+  [{ cron: '* * * * *', timeZone: '+25:00' }, 'IANA name'],
   [{ everyMs: 999 }, 'everyMs must be an integer 1000'],
   [{ everyMs: 1_000, timeZone: 'UTC' }, 'only to cron'],
 ])('refuses invalid timing %#', (timing, message) => {

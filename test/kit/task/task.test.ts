@@ -368,3 +368,19 @@ describe('bad input', () => {
     });
   });
 });
+
+test.each([
+  ['plain', 3],
+  ['saga', 9],
+])('a %s task takes %i commits', async (kind, commits) => {
+  await using f = await setUp();
+  f.jobs.work(async (_, { step }) => {
+    for (const name of kind === 'saga' ? 'abc' : '') await step(name, { run: () => undefined, undo: () => undefined });
+  });
+  const run = async (): Promise<number> => {
+    await (await f.jobs.start('x', { key: 'k' })).result();
+    return (await f.kv.getWithRevision('jobs/')).revision;
+  };
+  const before = await run();
+  expect((await run()) - before).toBe(commits);
+});

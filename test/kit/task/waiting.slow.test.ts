@@ -5,7 +5,7 @@ import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { Fatal, task, type Handle, type Task, type TaskHandler } from '../../../src/kit/index.js';
 import { nextCheckMs } from '../../../src/kit/task/sagas/parent-check.js';
-import { newerInputMessage } from '../../../src/kit/task/stored/older-workers.js';
+import { newerInputMessage } from '../../../src/kit/task/stored/older-records.js';
 import { iterations } from '../../iterations.js';
 import { boom, Gate, intercepting, never, setUp, skewed, type Fixture } from './fixture.js';
 

@@ -7,7 +7,7 @@ import { BlockerFinder } from './blockers.js';
 import { forEachInBatches } from '../stored/child-records.js';
 import type { TaskKeys } from '../stored/layout.js';
 import { findLocation, type TaskLocation } from '../stored/locate.js';
-import { hasChildKeys } from '../stored/older-workers.js';
+import { hasChildKeys } from '../stored/older-records.js';
 import { parseTaskRecord, type TaskQueueEntry } from '../stored/records.js';
 import type { TaskStore } from '../stored/state-change.js';
 

@@ -22,7 +22,7 @@ import { readCurrentHistory, buildHistoryWrites } from '../stored/history.js';
 import { Journal, type StepState } from '../stored/journal.js';
 import { buildHolderHint } from '../stored/key-holders.js';
 import { Mailbox } from '../stored/mailbox.js';
-import { needsOtherCodeVersion, wasStartedByLegacyWorker } from '../stored/older-workers.js';
+import { needsOtherCodeVersion, wasStartedByLegacyWorker } from '../stored/older-records.js';
 import type { QueueWorkers } from '../queue/queue-workers.js';
 import {
   planOrderingKeyRelease,
@@ -240,7 +240,7 @@ export class Claim {
     ]);
     for (const { header, payload } of history.map(parseHistoryEntry)) this.journal.addHistoryEntry(header, payload);
     for (const { header, payload } of entries.map(parseJournalEntry)) this.journal.add(header, payload);
-    // A worker of 0.3.0 stores the cause only in the journal.
+    // A worker of 0.3.0 stored the cause only in the journal.
     if (this.record.decision === 'undo' && !this.hasNewerFormat)
       this.record = { ...this.record, undoCause: decodeUndoCause(this.journal.decisionPayload ?? noPayload) };
   }
@@ -311,7 +311,7 @@ export class Claim {
   }: Suspension): Promise<boolean> {
     const { layout } = this.#queue;
     const isUndoing = this.record.decision !== undefined;
-    // An error that asks for other code would make `DeferredTasks` claim the task again at once.
+    // An error that asks for other code no longer holds, because this worker has run the task.
     const keepsError = isUndoing && !needsOtherCodeVersion(this.record);
     const header = { ...this.record, waitingFor: wait, relativeDelay, error: keepsError ? this.record.error : error };
     const delayed = buildMoveToDelayed(
@@ -385,7 +385,7 @@ export class Claim {
     for (const batch of batches) await this.#commit({ compare: [], success: batch, failsIfCancelled: false });
     const previous = readCurrentHistory(layout, id, this.record, this.#inputEnvelope);
     const isKept = steps.some(({ state }) => state !== 'undone');
-    // A `retry` of 0.2.0 would run kept steps again. The envelope leaves the task to a worker that knows them.
+    // The envelope names the history whose steps a retry must keep.
     if (isKept || previous !== undefined) this.#setInputEnvelope(isKept ? round : undefined);
     if (previous !== undefined) success.push({ delete: { prefix: previous } });
     const record = { header: { ...this.record, error, repeatFrom: undefined }, payload: this.#payload };

@@ -102,17 +102,6 @@ async function resumeChildren(
 }
 
 /**
- * Suspends a task again, without a call of its handler, if it was woken although it still has open children.
- * Returns whether it did.
- */
-export async function suspendIfChildrenAreOpen(queue: QueueContext, claim: Claim): Promise<boolean> {
-  const stepIndex = claim.journal.openChildrenStepIndex;
-  const wait = claim.journal.unfinishedWaitAt(stepIndex);
-  if (wait?.children === undefined) return false;
-  return suspendIfOpen({ queue, claim, stepIndex }, { ...wait, children: wait.children }, () => Promise.resolve());
-}
-
-/**
  * Cancels the children that a task is waiting for, and suspends the task unless all of them have ended. For a
  * cancelled task it also cancels the retried children of other steps, without waiting for them.
  */

@@ -181,7 +181,7 @@ export class StepRunner {
     const { queue, claim, reportError } = this.#host;
     const handlerRun = this.#run;
     handlerRun.stopTimer();
-    // A worker of 0.2.0 would skip the wait.
+    // In the stored format, every task that has waited has an envelope.
     await claim.ensureEnvelope();
     handlerRun.throwIfAborted();
     const functions = listFunctions(step);

@@ -7,8 +7,6 @@ import type { ScheduleTiming } from '../schedule-types.js';
 
 const dayMs = 86_400_000;
 const cronCharactersMax = 500;
-/** Offsets such as +01:00 are left out, because Node 20 does not know them and any worker may fire a schedule. */
-const timeZonePattern = /^[A-Za-z][\w+/-]{0,63}$/;
 
 /** Validates the timing, and returns it in the form that is stored. Throws INVALID_ARGUMENT. */
 export function parseTiming({ cron, timeZone, everyMs }: ScheduleTiming): ScheduleTiming {
@@ -44,8 +42,8 @@ function checkCron(value: unknown): string {
 }
 
 function checkTimeZone(value: unknown): string {
-  const message = `timeZone must be an IANA name such as 'Europe/Oslo', not ${describeArgument(value)}`;
-  if (typeof value !== 'string' || !timeZonePattern.test(value)) throw invalidArgumentError(message);
+  const message = `timeZone must be an IANA name such as 'Europe/Oslo', or an offset such as '+01:00', not ${describeArgument(value)}`;
+  if (typeof value !== 'string') throw invalidArgumentError(message);
   try {
     createLocalClock(value);
   } catch (cause) {

@@ -1,6 +1,5 @@
-// The envelope around the input of a task that workers of 0.2.0 must not run: a marker, a line of JSON, and then
-// the input. The marker is that of a value with version 255, so those workers leave the task for a newer one. It
-// also survives their `retry`, which drops the header fields that it does not know. This file has no Node imports.
+// The envelope around the input of a task, which holds its code, nonce, parent and history: the marker of a value with
+// version 255, a line of JSON, and then the input. This file has no Node imports.
 
 import { concatBytes, toBytes } from '../../../base/bytes.js';
 import { tryParseRecord } from '../../common/json-record.js';
@@ -37,7 +36,7 @@ const newlineByte = 10;
 
 /**
  * Where the encoded value begins. A task of `log.on`, which has no fingerprint, stores the event's header line
- * first, and 0.2.0 looks for the version after that line.
+ * first.
  */
 export function valueOffset({ header, payload }: StoredRecord<TaskRecord>): number {
   return header.hash === '' ? payload.indexOf(newlineByte) + 1 : 0;

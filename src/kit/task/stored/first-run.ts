@@ -1,6 +1,6 @@
 // Determines whether a task has run. This file has no Node imports.
 
-import { wasOnlyDeclinedForInput } from './older-workers.js';
+import { wasOnlyDeclinedForInput } from './older-records.js';
 import type { TaskRecord, TaskQueueEntry } from './records.js';
 
 /** Whether no worker has claimed the task, as far as its queue entry shows. */

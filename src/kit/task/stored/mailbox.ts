@@ -16,7 +16,7 @@ import { extractStamp, stampLength } from '../../common/stamps.js';
 import { prefixRangeEnd, type TaskKeys } from './layout.js';
 import { parseTaskRecord } from './records.js';
 
-/** Kept beside a message, because workers of 0.3.0 read the whole value of the message as its data. */
+/** Kept beside a message, whose own value is only its data. */
 export interface MessageNote {
   /** By the leader's clock. */
   readonly sentMs: number;

@@ -1,7 +1,7 @@
-// Loads the kit of an earlier release over today's client, so that its workers can run in a test cluster's virtual time.
+// Loads the kit of the previous release over today's client, so that its workers can run in a test cluster's virtual time.
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,10 +14,6 @@ export async function loadKitOf<Module = Kit>(commit: string, file = 'task/task.
   try {
     const archive = execFileSync('git', ['archive', commit, 'src/kit'], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['-x'], { cwd: directory, input: archive });
-    // The kit of 0.6.0 imports this internal function of the client under another name.
-    const scope = join(directory, 'src/kit/common/forwarding-scope.ts');
-    if (existsSync(scope))
-      writeFileSync(scope, readFileSync(scope, 'utf8').replaceAll('rejectCallbacks', 'warnOfCallbacks'));
     for (const path of ['src/base', 'src/client', 'node_modules']) symlinkSync(join(root, path), join(directory, path));
     return (await import(join(directory, 'src/kit', file))) as Module;
   } finally {
