@@ -82,6 +82,7 @@ export function readKeyHistory(
       if (last.modRevision <= page.revision && !page.add(last)) return;
       position = nextPosition();
     }
+    page.dropCompactedVersions();
     page.end();
   };
   const proceed = (error: Error | undefined): void => {
@@ -184,6 +185,16 @@ class ChangesPageBuilder {
     this.bytes += bytes;
     this.changes.push({ ...toKeyRecord(version), sub: version.sub, deleted: version.deleted });
     return true;
+  }
+
+  /**
+   * Cuts a key's history, which has the newest change first, where a read that started now would end. Earlier slices
+   * may have read past a revision that was compacted since, and the rest of that older history is gone.
+   */
+  dropCompactedVersions(): void {
+    const compacted = this.source.compactedRevision();
+    const at = this.changes.findIndex(({ modRevision }) => modRevision <= compacted);
+    if (at >= 0) this.changes.length = this.changes[at]?.deleted === true ? at : at + 1;
   }
 
   end(): void {
