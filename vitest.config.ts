@@ -7,6 +7,7 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isCi } from './test/ci.js';
 import { fastExports } from './test/fast-exports.js';
 import { isFullRun } from './test/iterations.js';
+import { drawSeed } from './test/seed.js';
 import { longestFiles, tierPatterns } from './test/tiers.js';
 import { testTimeoutMs } from './test/waiting.js';
 import { workerCount } from './test/workers.js';
@@ -21,6 +22,7 @@ export const common = {
   // Native addons and child processes do not work reliably in worker threads.
   pool: 'forks',
   maxWorkers: workerCount,
+  setupFiles: [fileURLToPath(new URL('test/setup.ts', import.meta.url))],
   testTimeout: testTimeoutMs,
   hookTimeout: testTimeoutMs,
   teardownTimeout: testTimeoutMs,
@@ -57,6 +59,8 @@ const inMemory = {
 
 /** Each worker of `npm test` loads and warms up all sources, so a worker without a core of its own only adds work. */
 const workerPerCore = { maxWorkers: Math.min(workerCount, availableParallelism()), sequence: { groupOrder: 1 } };
+
+if (isFullRun) drawSeed();
 
 const exclude = tierPatterns.release;
 

@@ -25,9 +25,13 @@ export function withHelpers(file: string): string[] {
   return [...files];
 }
 
-/** The test files of CI that do more with `KVORUM_TEST_FULL=1`. */
+const usesSeed = (file: string): boolean => /^import .* 'fast-check'/m.test(readFileSync(locate(file), 'utf8'));
+
+/** The test files of CI that do more, or use a new seed, with `KVORUM_TEST_FULL=1`. */
 export function filesWithFullForm(): string[] {
   return testFiles.filter(
-    (file) => !file.endsWith('.release.test.ts') && withHelpers(file).includes('test/iterations.ts'),
+    (file) =>
+      !file.endsWith('.release.test.ts') &&
+      withHelpers(file).some((path) => path === 'test/iterations.ts' || usesSeed(path)),
   );
 }

@@ -41,7 +41,7 @@ test('a value that is not edited is saved unchanged', async () => {
       const editable = toEditable(value);
       expect(editable ? fromEditable(editable) : value).toBe(value);
     }),
-    { numRuns: 3_000, seed: 1 },
+    { numRuns: 3_000 },
   );
 });
 

@@ -27,7 +27,11 @@ export function createPatchedConfig(patchedFiles: Iterable<readonly [string, str
       root: fileURLToPath(new URL('../..', import.meta.url)),
       include: ['test/**/*.test.ts'],
       // Some mutants are killed by a wait that times out. The unmutated test must pass within the same limit.
-      env: { KVORUM_TEST_FULL: '1', KVORUM_TEST_WAIT_MS: process.env['KVORUM_TEST_WAIT_MS'] ?? '30000' },
+      env: {
+        KVORUM_TEST_FULL: '1',
+        KVORUM_TEST_SEED: '',
+        KVORUM_TEST_WAIT_MS: process.env['KVORUM_TEST_WAIT_MS'] ?? '30000',
+      },
       fsModuleCache: true,
     },
   });

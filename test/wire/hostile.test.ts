@@ -182,9 +182,9 @@ describe.each(protocols)('$name frames', (protocol) => {
 describe('a hello', async () => {
   const text = new Uint8Array(3);
   const hellos = [
-    { name: 'peer', decode: decodePeerFrames, frames: await fc.sample(peerFrame, { numRuns: 500, seed: 1 }) },
-    { name: 'client', decode: decodeClientFrames, frames: await fc.sample(clientFrame, { numRuns: 500, seed: 1 }) },
-    { name: 'server', decode: decodeServerFrames, frames: await fc.sample(serverFrame, { numRuns: 500, seed: 1 }) },
+    { name: 'peer', decode: decodePeerFrames, frames: await fc.sample(peerFrame, { numRuns: 500 }) },
+    { name: 'client', decode: decodeClientFrames, frames: await fc.sample(clientFrame, { numRuns: 500 }) },
+    { name: 'server', decode: decodeServerFrames, frames: await fc.sample(serverFrame, { numRuns: 500 }) },
   ].map(({ name, decode, frames }) => {
     const hello = frames.find((frame) => frame.kind === 'hello');
     assert(hello !== undefined, `no hello among the ${name} frames`);

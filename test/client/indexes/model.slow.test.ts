@@ -148,7 +148,7 @@ async function runScenario(seed: number, rounds: Round[]): Promise<void> {
 
 test('at every revision, indexes agree with the records', async () => {
   const property = fc.property(fc.nat(1_000_000), fc.array(round, { minLength: 6, maxLength: 10 }), runScenario);
-  await fc.assert(property, { numRuns: iterations(150, 15), seed: 1, endOnFailure: true });
+  await fc.assert(property, { numRuns: iterations(150, 15), endOnFailure: true });
   expect([...seen].sort()).toEqual([
     'a crash during a call',
     'a partition during a call',
