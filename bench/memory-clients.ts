@@ -296,7 +296,7 @@ export class Grpc extends Protocol {
         const stream = begin('KV.Range', encodeFrame('RangeRequest', etcdReads.get));
         await new Promise((resolve) => stream.on('response', resolve).on('close', resolve));
         stream.close(constants.NGHTTP2_CANCEL);
-        // Node 24's client stalls once the responses that it has cancelled add up to its connection window.
+        // Node's client can stall once the responses that it has cancelled add up to its connection window.
         if (++cancelledCount % 8 === 0) session.close();
       },
     };

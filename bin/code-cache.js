@@ -1,7 +1,7 @@
-// Loads a bundle with V8's code cache, which saves a fifth of a short command's time. Node 20 has no such
-// cache of its own, and the package cannot ship one, since bytecode is specific to the Node binary. Each command
-// has one file in ~/.cache/kvorum, written after its first successful run. The cache is optional: whatever goes
-// wrong with it, the bundle is compiled from source.
+// Loads a bundle with V8's code cache, which saves a third of a short command's time. `module.enableCompileCache`
+// saves only half as much. The package cannot ship the cache, since bytecode is specific to the Node binary. Each
+// command has one file in ~/.cache/kvorum, written after its first successful run. The cache is optional: whatever
+// goes wrong with it, the bundle is compiled from source.
 
 'use strict';
 
@@ -33,8 +33,8 @@ function requireCached(bundle, command = '') {
 
 function cacheFileOf(command) {
   const { HOME: home = '', XDG_CACHE_HOME: caches = '', NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
-  // Windows has no POSIX user IDs or modes with which to check the directory. Node 21 to 22.1 has no crc32.
-  if (process.geteuid === undefined || crc32 === undefined) return undefined;
+  // Windows has no POSIX user IDs or modes with which to check the directory.
+  if (process.geteuid === undefined) return undefined;
   if (disabled || !/^[a-z][a-z-]*$/.test(command)) return undefined;
   const directory = isAbsolute(caches) ? caches : join(home, '.cache');
   return isAbsolute(directory) ? join(directory, 'kvorum', `${command}.v8`) : undefined;

@@ -5,6 +5,14 @@
 
 'use strict';
 
+// Node parses this whole file first, so it must not use syntax that an old version lacks.
+const [nodeMajor, nodeMinor] = process.versions.node.split('.').map(Number);
+const isOtherRuntime = process.versions.bun !== undefined || process.versions.deno !== undefined;
+if (!isOtherRuntime && (nodeMajor < 26 || (nodeMajor === 26 && nodeMinor < 10))) {
+  process.stderr.write(`kvorum: Node 26.10 or later is required, but ${process.execPath} is ${process.version}\n`);
+  process.exit(2);
+}
+
 const { existsSync, statSync } = require('node:fs');
 const { join } = require('node:path');
 
@@ -64,7 +72,7 @@ function failUnlessSettled(command) {
 
 function isBundleUsable() {
   // Other runtimes replace ws and parts of Node with their own code, which an inlined ws would bypass.
-  if (process.versions.bun !== undefined || process.versions.deno !== undefined) return false;
+  if (isOtherRuntime) return false;
   if (!existsSync(bundle)) return false;
   // In a clone, tsc may have run without the bundler. In an installed package, file times mean nothing.
   return !existsSync(join(root, 'src')) || statSync(bundle).mtimeMs >= statSync(main).mtimeMs;

@@ -28,8 +28,7 @@ function restartWithNodeEnvironment() {
 }
 
 function canRestart() {
-  // Node has `execve` from 22.15.
-  if (process.platform !== 'linux' || process.execve === undefined) return false;
+  if (process.platform !== 'linux') return false;
   if (process.versions.bun !== undefined || process.versions.deno !== undefined) return false;
   if (process.permission !== undefined) return false;
   if (process.send !== undefined) return false;

@@ -12,6 +12,8 @@ const target = join(dist, 'bundle');
 const main = join(dist, 'cli/main.js');
 
 const isPackage = (name) => !name.startsWith('.') && !isAbsolute(name);
+/** Every command needs these ES modules, and loading them as such would make it a sixth slower. */
+const isInlinedEverywhere = (name) => /^(commander$|@exodus\/bytes\/)/.test(name);
 /** A native addon is found relative to its package, so it cannot be inlined. */
 const isBuiltinOrAddon = (name) => /^(node:|(classic-)?level$|msgpackr-extract$)/.test(name);
 
@@ -100,8 +102,9 @@ rmSync(target, { recursive: true, force: true });
 // Scripts run the key commands in loops, so these get a bundle without the server and the other commands.
 const [keys, all] = await Promise.all([
   bundle([onlyGroup('./commands/keys.js')], isBuiltinOrAddon),
-  // Nodes run from this bundle. It inlines no package, so that a security update in node_modules reaches them.
-  bundle([], isPackage),
+  // Nodes run from this bundle. It inlines no package that sees network input, so that a security update in
+  // node_modules reaches them.
+  bundle([], (name) => isPackage(name) && !isInlinedEverywhere(name)),
 ]);
 mkdirSync(target);
 writeFileSync(join(target, 'licenses.txt'), licensesOf([keys, all]).join('\n'));

@@ -1,7 +1,15 @@
-// Lets Node run TypeScript files directly, for scripts under test/: `node --import ./test/loader.js x.ts`.
+// Lets Node run TypeScript files directly, for scripts under test/: `node --import ./test/loader.js x.ts`. Node strips
+// the types itself, but the sources import `./a.js` where the file is `a.ts`.
 
-import module from 'node:module';
+import { existsSync } from 'node:fs';
+import { registerHooks } from 'node:module';
 
-// Node 26 deprecates `register`, and Node 20 lacks its successor.
-if (parseInt(process.versions.node) >= 26) module.registerHooks(await import('./loader-hooks.js'));
-else module.register('./loader-hooks.js', import.meta.url);
+registerHooks({
+  resolve(specifier, context, next) {
+    if (/^\.{1,2}\/.*\.js$/.test(specifier) && context.parentURL?.endsWith('.ts')) {
+      const url = new URL(specifier.replace(/\.js$/, '.ts'), context.parentURL);
+      if (existsSync(url)) return next(url.href, context);
+    }
+    return next(specifier, context);
+  },
+});

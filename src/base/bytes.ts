@@ -7,7 +7,7 @@ import { assert } from './assert.js';
 /** A string in which each code unit is one byte, 0 to 255. Compares in byte order with `<`. */
 export type ByteString = string;
 
-/** The global `Buffer` is a getter that costs 25 ns per use on Node 20. */
+/** The global `Buffer` is a getter that each use would call. */
 const { Buffer } = globalThis;
 const utf8Encoder = new TextEncoder();
 
@@ -42,7 +42,7 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 /**
  * Allocates uninitialized bytes. Small buffers come from Node's shared pool, which is ten times faster than a
  * separate allocation. Use it only for short-lived data: each buffer keeps its whole block of the pool alive,
- * which is 8 KiB, or 64 KiB on Node 26.
+ * which is 8 KiB in a node, and 64 KiB by default.
  */
 export function allocatePooled(length: number): Buffer {
   return Buffer.allocUnsafe(length);

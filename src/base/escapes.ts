@@ -87,7 +87,7 @@ export function escapeLines(text: string): string {
 }
 
 /** Matches a colour code of `colorize`, a line feed, a tab, or a character to escape. */
-const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[012]|3[123])m|[\\n\\t]|[${hiddenCharacterRanges}]`, 'g');
+const colorOrControlPattern = new RegExp(`\\u001b\\[(?:[12]|22|3[1239])m|[\\n\\t]|[${hiddenCharacterRanges}]`, 'g');
 
 /** Escapes every control character except line feeds, tabs and the colours of `colorize`. */
 export function escapeForTerminal(lines: string): string {

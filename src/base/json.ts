@@ -1,5 +1,5 @@
 // Parses JSON that people edit or that callers send. `JSON.parse` keeps only the last of two equal keys, rounds
-// large integers, has no limits, and on Node 20 does not report the line of an error.
+// large integers, and has no limits.
 
 /**
  * The deepest nesting allowed. It is far more than any configuration needs, and far less than the call stack

@@ -2,6 +2,7 @@
 // certificate or a key, which may be that of a CA. `#` begins a comment.
 
 import { KvorumError } from '../base/errors.js';
+import { isWideText, wideTextMessage } from '../base/file-text.js';
 import { parseIdentityUri } from './identity.js';
 import type { TextWithSource } from './pem.js';
 
@@ -28,7 +29,7 @@ export function checkDenyList(file: TextWithSource, cluster?: string): Set<strin
 /** As `checkDenyList`, but returns the valid entries even if other lines are not valid. */
 export function parseDenyList({ source, text }: TextWithSource, cluster?: string): DenyList {
   const entries = new Set<string>();
-  let problem: string | undefined;
+  let problem = isWideText(text) ? `${source} ${wideTextMessage}` : undefined;
   for (const [index, line] of text.split(/\r\n|[\r\n\u0085\u2028\u2029]/).entries()) {
     const entry = line.replace(/#.*$/, '').trim().replace(/^URI:/, '');
     if (entry === '') continue;

@@ -4,7 +4,6 @@
 
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { KvorumError } from '../base/errors.js';
-import { decodeFileText } from '../base/text.js';
 
 /** A text and its source (a file or an option), for error messages. */
 export interface TextWithSource {
@@ -23,13 +22,9 @@ const malformedMarkerPattern = /-----(?:BEGIN|END)|(?:BEGIN|END)\sCERTIFICATE/;
 /** The headers of a key encrypted in OpenSSL's traditional format, as step-ca writes it. */
 const encryptionHeaderPattern = /Proc-Type: ?4,ENCRYPTED\s+DEK-Info: ?(\S+)/;
 
-/** Decodes UTF-8 or UTF-16. Anything else is read as Latin-1, since only comments can be outside ASCII. */
+/** PEM blocks are ASCII, so without zeros and invalid bytes they read the same in UTF-8, UTF-16 and Latin-1. */
 export function decodePemText(bytes: Uint8Array): string {
-  try {
-    return decodeFileText(bytes);
-  } catch {
-    return Buffer.from(bytes).toString('latin1');
-  }
+  return new TextDecoder().decode(bytes).replace(/[\0\ufffd]/g, '');
 }
 
 /**

@@ -97,7 +97,7 @@ const chainErrorMessages: Readonly<Record<string, string>> = {
 
 /** Describes an OpenSSL verification error, for the `rule` argument of `certificateRejection`. */
 export function describeChainError(code: string, leaf?: X509Certificate): string {
-  // From Node 24 on, OpenSSL itself rejects a short key, and Node has no code for that error.
+  // OpenSSL itself rejects a short key, and Node has no code for that error.
   const key = code === 'UNSPECIFIED' && leaf !== undefined ? tryGetPublicKey(leaf) : undefined;
   const weakness = key === undefined ? undefined : findKeyWeakness(key);
   return weakness ?? chainErrorMessages[code] ?? code.toLowerCase().replaceAll('_', ' ');

@@ -114,8 +114,7 @@ function detectUntrustedEndpoints(endpoints: readonly string[]): {
   readonly allUntrustedError: Promise<KvorumError>;
 } {
   const possible = new Set(endpoints);
-  let resolve: (error: KvorumError) => void;
-  const allUntrustedError = new Promise<KvorumError>((given) => (resolve = given));
+  const { promise: allUntrustedError, resolve } = Promise.withResolvers<KvorumError>();
   const onDialEnded = (address: string, isDistrusted: boolean): void => {
     if (isDistrusted) possible.delete(address);
     else if (endpoints.includes(address)) possible.add(address);

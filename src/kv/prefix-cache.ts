@@ -21,7 +21,7 @@ const keysMax = 128;
  * prefixes.
  */
 const bytesMax = 1_048_576;
-/** The estimated overhead per key or prefix on Node 20. */
+/** The estimated overhead per key or prefix. */
 const overheadBytes = 64;
 
 export class PrefixCache {

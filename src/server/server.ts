@@ -338,8 +338,7 @@ async function startInDirectory(
   const listeners = new Listeners(listenerOptions, tls, { limits, report, routes: () => routes, isAccessEnabled });
   const { network } = listeners;
   shed = () => network.freeDescriptors();
-  let resolveStopped: (error: Error | undefined) => void = () => undefined;
-  const ended = new Promise<Error | undefined>((resolve) => (resolveStopped = resolve));
+  const { promise: ended, resolve: onStopped } = Promise.withResolvers<Error | undefined>();
   const checks = createBackgroundChecks(options, member, listeners, directory, () => node, report);
   const { scrubber, pendingRepair, otherClusters, limitMonitor } = checks;
   const node: ServerNode = new ServerNode({
@@ -359,7 +358,7 @@ async function startInDirectory(
     config,
     stores: directory.stores,
     topics: { [scrubTopic]: scrubber },
-    onStopped: (error) => resolveStopped(error),
+    onStopped,
   });
   const backups = createNodeBackupScheduler(node, options, report);
   const metrics = createMetrics(node, listeners, logs, { ...checks, backups }, config);

@@ -220,7 +220,7 @@ export class ApiExchange implements ApiRequest {
     const bytes = byteLength(part);
     // An empty chunk would end the response.
     if (bytes === 0) return;
-    // Node 20 makes a chunk of every write, so the chunk's framing is written here and Node's is suspended.
+    // Node joins only the writes of one tick into a chunk, and slices take several. So this frames the chunk instead.
     const isChunked = response.chunkedEncoding;
     this.sendQueue ??= new SendQueue({
       write: (chunk, _isLast, done) => {

@@ -7,7 +7,7 @@ import type { Server as NetServer, Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import type { EventReporter } from '../base/env.js';
 import type { KvorumError } from '../base/errors.js';
-import { packPeerCertificates, preserveClientCertificates } from '../certificates/peer-certificates.js';
+import { packPeerCertificates } from '../certificates/peer-certificates.js';
 import type { TransportEvent } from './events.js';
 import { HandshakeQueue } from './handshakes.js';
 import { rejectConnection } from './http.js';
@@ -69,7 +69,6 @@ export class SecureServer {
       ...authenticator.serverOptions(),
       handshakeTimeout: builtInHandshakeTimeoutMs,
     });
-    preserveClientCertificates(this.server);
     const serveHandshake = detachListener(this.server, 'connection');
     const startHandshake = (socket: Socket): void => {
       onHandshake(socket);

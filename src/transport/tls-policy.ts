@@ -12,12 +12,7 @@ import { lookupHost } from '../base/host-lookup.js';
 import { buildPeerChain, type CertificateChain } from '../certificates/chain.js';
 import type { Credentials } from '../certificates/credentials.js';
 import { matchesMemberId, identityUri } from '../certificates/identity.js';
-import {
-  createListScope,
-  forgetPeerCertificates,
-  readPeerCertificates,
-  readPeerLeaf,
-} from '../certificates/peer-certificates.js';
+import { readPeerCertificates, readPeerLeaf } from '../certificates/peer-certificates.js';
 import {
   describeChainError,
   verifyCertificate,
@@ -51,7 +46,6 @@ const untrustedCaMessage = 'its CA is not trusted any more';
 export class TlsAuthenticator {
   private policy: TlsPolicy;
   private readonly trackClient: ClientCertificateTracker | undefined;
-  private readonly listScope = createListScope();
   /**
    * The TLS context for outbound connections. It is cached, because creating one costs as much as a handshake
    * and a member that is down is redialed often.
@@ -68,7 +62,6 @@ export class TlsAuthenticator {
     const isSame = policy.credentials === this.policy.credentials;
     this.policy = policy;
     this.outboundContext = undefined;
-    forgetPeerCertificates();
     return isSame;
   }
 
@@ -91,7 +84,7 @@ export class TlsAuthenticator {
    */
   verifyInbound(socket: TLSSocket): VerifiedPeer {
     const kind = socket.alpnProtocol === alpnProtocols.member ? 'member' : 'client';
-    const leaf = socket.authorized ? readPeerCertificates(socket, this.listScope)?.leaf : readPeerLeaf(socket);
+    const leaf = socket.authorized ? readPeerCertificates(socket)?.leaf : readPeerLeaf(socket);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
     if (leaf === undefined) {
       if (kind === 'client' && this.policy.clients === 'none') return { kind, identity: undefined };
@@ -141,7 +134,7 @@ export class TlsAuthenticator {
    * `peerId`, or any node if that is `undefined`.
    */
   verifyOutbound(socket: TLSSocket, peerId: NodeId | undefined): Identity {
-    const leaf = readPeerCertificates(socket, this.listScope)?.leaf;
+    const leaf = readPeerCertificates(socket)?.leaf;
     if (leaf === undefined)
       throw certificateRejection(leaf, `node ${peerId ?? 'at this address'} must present a certificate`);
     if (socket.isSessionReused()) throw certificateRejection(leaf, 'TLS session resumption is not allowed');
@@ -158,7 +151,7 @@ export class TlsAuthenticator {
    */
   isStillTrusted(socket: TLSSocket): boolean {
     const { rules, clients } = this.policy;
-    const leaf = readPeerCertificates(socket, this.listScope)?.leaf;
+    const leaf = readPeerCertificates(socket)?.leaf;
     if (leaf === undefined) return clients === 'none';
     try {
       const chain = this.buildChainOf(socket);
@@ -189,10 +182,7 @@ export class TlsAuthenticator {
    * escape the deny list by omitting a denied CA from the chain that it presents.
    */
   private buildChainOf(socket: TLSSocket): CertificateChain {
-    return buildPeerChain(
-      assertDefined(readPeerCertificates(socket, this.listScope), 'the certificates'),
-      this.policy.credentials.cas,
-    );
+    return buildPeerChain(assertDefined(readPeerCertificates(socket), 'the certificates'), this.policy.credentials.cas);
   }
 }
 

@@ -2,6 +2,7 @@
 
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
+import { decodeLeniently } from '../../src/base/file-text.js';
 import { checkDenyList, parseDenyList } from '../../src/certificates/deny-list.js';
 import { certificateFingerprint } from '../../src/certificates/verify.js';
 import { decodePemText, encodePem, readCertificates, readKey } from '../../src/certificates/pem.js';
@@ -21,6 +22,7 @@ describe.each<[string, (text: string) => string | Uint8Array]>([
   ['CR', (text) => text.replaceAll('\n', '\r')],
   ['a byte order mark', (text) => `\ufeff${text}`],
   ['UTF-16', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
+  ['big-endian UTF-16', (text) => Buffer.from(`\ufeff# Zürich\n${text}`, 'utf16le').swap16()],
   ['a Latin-1 comment', (text) => Buffer.from(`# Zürich\n${text}`, 'latin1')],
   ['no line break between blocks', (text) => text.replaceAll('-\n-', '--').trimEnd()],
   ['indentation', (text) => text.replace(/^/gm, '    ')],
@@ -94,9 +96,16 @@ describe('a deny list', () => {
     for (const end of ['\r\n', '\r', '\u2028']) {
       const text = ['\ufeff# left in May', `URI:${user}`, digits].join(end);
       for (const encoding of ['utf8', 'utf16le'] as const) {
-        expect(checkDenyList(fileOf(Buffer.from(text, encoding)), 'shop')).toEqual(new Set([user, digits]));
+        expect(checkDenyList({ source: 'file', text: decodeLeniently(Buffer.from(text, encoding)) }, 'shop')).toEqual(
+          new Set([user, digits]),
+        );
       }
     }
+  });
+
+  test('names UTF-16 without a byte order mark', () => {
+    const text = decodeLeniently(Buffer.from(user, 'utf16le'));
+    expect(() => checkDenyList({ source: 'file', text })).toThrow('file is UTF-16 without a byte order mark');
   });
 
   test('names a SHA-1 fingerprint, and still gives its valid lines', () => {

@@ -114,8 +114,8 @@ describe('printed output', () => {
       }),
     );
     const hostile = 'n1\u001b]0;title\u0007\u009b2J\r\u202e';
-    expect(escapeForTerminal(`\u001b[31m${hostile}\u001b[0m\n`)).toBe(
-      '\u001b[31mn1\\x1b]0;title\\x07\\xc2\\x9b2J\\x0d\\xe2\\x80\\xae\u001b[0m\n',
+    expect(escapeForTerminal(`\u001b[31m${hostile}\u001b[39m\n`)).toBe(
+      '\u001b[31mn1\\x1b]0;title\\x07\\xc2\\x9b2J\\x0d\\xe2\\x80\\xae\u001b[39m\n',
     );
     expect(escapeControls('a\nb')).toBe('a\\nb');
     expect(escapeLines('a\n\tb\\ \u001b[31m')).toBe('a\n\tb\\ \\x1b[31m');

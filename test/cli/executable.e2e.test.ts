@@ -59,7 +59,17 @@ test.each([
   expect(spawnSync(process.execPath, [join(root, 'bin/kvorum.js'), 'start']).status).toBe(code);
 });
 
-describe.runIf(process.platform === 'linux' && 'execve' in process)('kvorum start', () => {
+test.each([
+  ['24.16.0', /^kvorum: Node 26\.10 or later is required, but .* is v[\d.]+\n$/],
+  ['26.9.1', /^kvorum: Node 26\.10 or later is required/],
+  ['26.10.0', /^keys$/],
+  ['27.0.0', /^keys$/],
+])('on Node %s, it prints %s', (version, output) => {
+  write('version.cjs', `Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
+  expect(run(['get'], { NODE_OPTIONS: `--require "${join(root, 'version.cjs')}"` })).toMatch(output);
+});
+
+describe.runIf(process.platform === 'linux')('kvorum start', () => {
   beforeEach(() => {
     const module = 'dist/local/node-environment.js';
     write(module, fs.readFileSync(join(dirname(commandPath), '..', module), 'utf8'));
@@ -143,12 +153,6 @@ describe('the code cache', () => {
     writeBundle('keys', 'upgraded');
     expect(run(['get'])).toBe('upgraded');
     expect(fs.readFileSync(cache).includes('upgraded')).toBe(true);
-  });
-
-  test('is skipped on versions of Node without zlib.crc32', () => {
-    write('no-crc32.cjs', "delete require('node:zlib').crc32;");
-    expect(run(['get'], { NODE_OPTIONS: `--require "${join(root, 'no-crc32.cjs')}"` })).toBe('original');
-    expect(fs.existsSync(cache)).toBe(false);
   });
 
   test('is not written by a node, after a failure, if disabled, or in a shared directory', () => {

@@ -10,7 +10,7 @@ import { temporaryDirectory } from '../e2e/processes.js';
 import { applyMutant, readSource, type Edit } from '../mutants/mutant.js';
 
 const copiedPaths = ['package.json', 'bin', 'dist', 'scripts/build-cli.js', 'examples/shop', 'test/endurance/programs'];
-const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022, verbatimModuleSyntax: true };
+const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ESNext, verbatimModuleSyntax: true };
 
 /** Returns the directory of the copy. `dist` must be up to date with `src`. */
 export function copyPackage(edits: readonly Edit[]): string {

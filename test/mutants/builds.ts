@@ -64,7 +64,7 @@ export class MutantBuilds {
 function transpile(fileName: string, text: string): string {
   const compilerOptions = {
     module: ts.ModuleKind.ESNext,
-    target: ts.ScriptTarget.ES2022,
+    target: ts.ScriptTarget.ESNext,
     verbatimModuleSyntax: true,
   };
   return ts.transpileModule(text, { fileName, compilerOptions }).outputText;

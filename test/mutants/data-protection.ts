@@ -41,7 +41,7 @@ export const dataProtectionMutants: readonly Mutant[] = [
   mutant(
     'DP7',
     "a scheduled backup may fill the node's disk",
-    [directory, 'bavail * bsize >= reservedBytes + syncIntervalBytes', 'true'],
+    [directory, 'bavail * frsize >= reservedBytes + syncIntervalBytes', 'true'],
     ofSchedule("a backup does not take the last space of the node's own disk"),
   ),
   mutant(

@@ -197,13 +197,15 @@ describe('an installed package', () => {
 
     test('for the key commands, with the licence of each package in it', () => {
       expect(inlined('keys.cjs')).toEqual(expect.arrayContaining(['commander', 'ws']));
-      expect(namesIn('licenses.txt', /^## (\S+) \d\S* \(/gm)).toEqual(inlined('keys.cjs'));
+      expect(namesIn('licenses.txt', /^## (\S+) \d\S* \(/gm)).toEqual(
+        [...new Set([...inlined('keys.cjs'), ...inlined('all.cjs')])].sort(),
+      );
       expect(required('keys.cjs')).toEqual([]);
     });
 
-    test('for nodes, which loads every dependency from node_modules', () => {
-      expect(inlined('all.cjs')).toEqual([]);
-      expect(required('all.cjs')).toEqual(Object.keys(manifest.dependencies).sort());
+    test('for nodes, which loads every dependency that sees network input from node_modules', () => {
+      expect(inlined('all.cjs')).toEqual(['@exodus/bytes', 'commander']);
+      expect([...required('all.cjs'), ...inlined('all.cjs')].sort()).toEqual(Object.keys(manifest.dependencies).sort());
     });
   });
 

@@ -95,11 +95,7 @@ describe('kvorum/testing', () => {
     const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
     const example = blocksOf(page, 'ts')[index] ?? '';
     expect(example).toContain('kvorum/testing');
-    // TypeScript's output for `await using` runs on plain Node 20.
-    const { outputText } = ts.transpileModule(example, {
-      compilerOptions: { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ESNext },
-    });
-    const { stdout, stderr } = await run(outputText);
+    const { stdout, stderr } = await run(ts.transpile(example, { target: ts.ScriptTarget.ESNext }));
     expect(stderr).toBe('');
     expect(stdout.trim().split('\n')).toEqual(expected);
   });

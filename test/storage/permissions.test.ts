@@ -25,17 +25,6 @@ afterEach(() => {
 const report = (event: StorageEvent): void => void events.push(event);
 const modeOf = (path: string): string => (lstatSync(path).mode & 0o7777).toString(8);
 
-/** Only root can, and Node 20 refuses if it is linked with a libuv that may use io_uring (CVE-2024-22017). */
-function canChangeUser(): boolean {
-  if (process.getuid?.() !== 0) return false;
-  try {
-    process.seteuid?.(0);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 describe('a new data directory', () => {
   it.each([0, 0o022, 0o077, 0o277, 0o777])('is private to its user under umask %i', (umask) => {
     const directory = join(root, 'n1');
@@ -98,7 +87,7 @@ describe('a data directory that other users can access', () => {
     expect([modeOf(join(directory, 'mine.txt')), modeOf(elsewhere)]).toEqual(['644', '644']);
   });
 
-  it.runIf(canChangeUser())('is reported and still used if another user owns it', () => {
+  it.runIf(process.getuid?.() === 0)('is reported and still used if another user owns it', () => {
     const directory = exposedDirectory();
     const before = process.geteuid?.() ?? 0;
     chmodSync(root, 0o755);

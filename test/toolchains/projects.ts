@@ -144,7 +144,7 @@ export const projects: readonly Project[] = [
     name: 'webpack',
     files: { 'service.js': service },
     commands: [
-      ['webpack', '--mode=production', '--target=node20', '--entry=./service.js', '--output-path=out'],
+      ['webpack', '--mode=production', '--target=node26', '--entry=./service.js', '--output-path=out'],
       ['node', 'out/main.js'],
     ],
   },

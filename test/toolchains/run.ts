@@ -10,12 +10,12 @@ import { finish, Workspace, type Outcome } from './workspace.js';
 
 const tools = [
   'typescript@5.9',
-  '@types/node@20',
+  '@types/node@26',
   'esbuild@0.28',
   'webpack@5',
   'webpack-cli@7',
   'tsx@4',
-  'vitest@4',
+  'vitest@5',
   'jest@30',
   'jest-environment-jsdom@30',
   'ts-jest@29',

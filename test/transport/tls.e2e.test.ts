@@ -165,7 +165,7 @@ describe('an inbound connection', () => {
     ['a self-signed node', { ...member, ...foreignLeaf('node/n2') }, 'its CA is not trusted here'],
     ['a self-signed user', { ...client, ...foreignLeaf('user/orders') }, 'its CA is not trusted here'],
     ['a user called localhost', { ...member, ...foreignLeaf('user/n2', ca) }, 'must not be usable by a server'],
-    // From Node 24 on, a client presents such a key only at a lower security level.
+    // A client presents such a key only at a lower security level.
     [
       'a weak key',
       { ...client, ...issued(ca, 'user/orders', { key: weak }), ciphers: 'DEFAULT:@SECLEVEL=1' },

@@ -2,6 +2,7 @@
 
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
+import { decodeLeniently } from '../../base/file-text.js';
 import { readCertificates } from '../../certificates/pem.js';
 import { checkDenyList } from '../../certificates/deny-list.js';
 import { caFilePaths } from '../../certificates/file-names.js';
@@ -128,7 +129,7 @@ export class Signer {
     this.clusterCas = this.trustedCas.filter(isOwn);
     this.clusterName = clusterName;
     this.denyListFile = denyListFile;
-    this.denyList = existsSync(denyListFile) ? checkDenyList(readText(denyListFile)) : new Set();
+    this.denyList = existsSync(denyListFile) ? checkDenyList(readText(denyListFile, decodeLeniently)) : new Set();
   }
 
   /** Why a certificate for this subject would be rejected, or `undefined` if it can be signed. */

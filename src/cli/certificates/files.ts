@@ -39,10 +39,10 @@ export function prepareKeyDirectory(directory: string): void {
 /** The size limit for a certificate or key file. It is larger than a system's entire CA bundle. */
 const fileBytesMax = 1_048_576;
 
-export function readText(path: string): TextWithSource {
+export function readText(path: string, decode = decodePemText): TextWithSource {
   return withFileError(`read ${path}`, () => {
     const { size } = statSync(path);
-    if (size <= fileBytesMax) return { source: path, text: decodePemText(readFileSync(path)) };
+    if (size <= fileBytesMax) return { source: path, text: decode(readFileSync(path)) };
     throw new UsageError(`${path} has ${size} bytes; the limit for certificate and key files is ${fileBytesMax}`);
   });
 }

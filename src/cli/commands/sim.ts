@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { fullCoverageSeedsMin } from '../../sim/run/coverage.js';
 import { deriveStreamId } from '../../sim/world/hash-rng.js';

@@ -1,6 +1,6 @@
 // Reads a file that is not an export, whole and into memory, and validates all of its keys and values.
 
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { checkKey, checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';

@@ -1,6 +1,6 @@
 // Streams the lines of a text that may not fit in memory. Errors include the file name and line number.
 
-import { detectEncoding } from '../../base/text.js';
+import { encodingOf, isWideText, wideTextMessage } from '../../base/file-text.js';
 import { UsageError } from '../terminal/exit-codes.js';
 
 /**
@@ -16,11 +16,14 @@ export async function* readLines(source: AsyncIterable<unknown>, name: string): 
   let number = 0;
   const decoded = (bytes: Uint8Array): string => {
     number++;
+    let line: string;
     try {
-      return decoder.decode(bytes);
+      line = decoder.decode(bytes);
     } catch {
       throw new UsageError(`${name}, line ${number}: invalid UTF-8; save the file as UTF-8`);
     }
+    if (number === 1 && isWideText(line)) throw new UsageError(`${name} ${wideTextMessage}`);
+    return line;
   };
   let parts: Buffer[] = [];
   let bytes = 0;
@@ -58,7 +61,7 @@ async function* toUtf8(source: AsyncIterable<Buffer>, name: string): AsyncGenera
     }
   };
   for await (const chunk of source) {
-    encoding ??= detectEncoding(chunk);
+    encoding ??= encodingOf(chunk);
     if (encoding !== 'utf-8') decoder ??= new TextDecoder(encoding, { fatal: true });
     yield decoder === undefined ? chunk : convert(chunk);
   }

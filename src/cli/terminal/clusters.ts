@@ -7,7 +7,7 @@ import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseJsonStrictly } from '../../base/json.js';
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
 import { decodePemText, readCertificates } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';

@@ -4,6 +4,7 @@
 
 import { Buffer } from 'node:buffer';
 import { writeSync } from 'node:fs';
+import { styleText } from 'node:util';
 import { KvorumError } from '../../client/index.js';
 import { bytesToJson, escapeForTerminal, toJsonLine, escapeControls } from '../../base/escapes.js';
 
@@ -132,21 +133,11 @@ export function exitOnBrokenPipe(): void {
   }
 }
 
-/** Whether to colour stderr: FORCE_COLOR, then NO_COLOR, then whether it is a terminal. */
-function shouldUseColor(): boolean {
-  const force = process.env['FORCE_COLOR'];
-  if (force !== undefined && !['', '0', 'false'].includes(force)) return true;
-  const noColor = process.env['NO_COLOR'];
-  return (noColor === undefined || noColor === '') && process.stderr.isTTY && process.env['TERM'] !== 'dumb';
-}
-
 export type Color = 'red' | 'green' | 'yellow' | 'dim' | 'bold';
-
-const ansiCodeByColor: Record<Color, number> = { red: 31, green: 32, yellow: 33, dim: 2, bold: 1 };
 
 /** The text, coloured when stderr takes colours. */
 export function colorize(color: Color, text: string): string {
-  return shouldUseColor() ? `\u001b[${ansiCodeByColor[color]}m${text}\u001b[0m` : text;
+  return styleText(color, text, { stream: process.stderr });
 }
 
 /** Aligns rows into columns separated by two spaces. `rightAligned` lists the indexes of numeric columns. */

@@ -1,7 +1,7 @@
 // Parses a YAML file that a user wrote, and reports its syntax errors with their line and column.
 
 import { isNode, LineCounter, parseAllDocuments, parseDocument, type Document, type ErrorCode } from 'yaml';
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { UsageError } from './exit-codes.js';
 import { checkSyntax, isOmitted, quotingAdvice, type RejectFunction, type ReportFunction } from './transaction-yaml.js';
 

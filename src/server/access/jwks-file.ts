@@ -6,7 +6,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { z } from 'zod';
 import type { EventReporter } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { computeKeyFingerprint, findKeyWeakness } from '../../certificates/verify.js';
 import { fileVersion } from '../config/tls.js';
 import type { NodeEvent } from '../events.js';

@@ -205,11 +205,11 @@ export class BackupDirectory {
   private async checkFreeSpace(): Promise<void> {
     const { directory, dataDirectory, reservedBytes } = this.options;
     if ((await stat(directory)).dev !== (await stat(dataDirectory)).dev) return;
-    const { bavail, bsize } = await statfs(directory);
-    if (bavail * bsize >= reservedBytes + syncIntervalBytes) return;
+    const { bavail, frsize } = await statfs(directory);
+    if (bavail * frsize >= reservedBytes + syncIntervalBytes) return;
     throw new KvorumError(
       'NO_SPACE',
-      `it shares a disk with the data directory, ${bavail * bsize} bytes are free, and ${reservedBytes} are reserved for the node`,
+      `it shares a disk with the data directory, ${bavail * frsize} bytes are free, and ${reservedBytes} are reserved for the node`,
     );
   }
 

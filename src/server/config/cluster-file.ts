@@ -9,7 +9,7 @@ import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { parseJsonStrictly } from '../../base/json.js';
 import type { Settings, SettingValues } from '../../base/settings.js';
-import { decodeFileText } from '../../base/text.js';
+import { decodeFileText } from '../../base/file-text.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { commonNamePrefix, parseIdentityPath, isValidIdentityName, nameRuleText } from '../../certificates/identity.js';
 import type { Member } from '../../wire/clients/responses.js';

@@ -6,6 +6,7 @@ import { isAbsolute, join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { decodeLeniently } from '../../base/file-text.js';
 import type { CertificateChain } from '../../certificates/chain.js';
 import { Credentials } from '../../certificates/credentials.js';
 import { checkDenyList, parseDenyList } from '../../certificates/deny-list.js';
@@ -157,7 +158,7 @@ function checkOwnIdentity(chain: CertificateChain, rules: IdentityRules, path: s
 
 function readTlsFile(path: string, field: TlsFileKind): TextWithSource {
   try {
-    return { source: path, text: decodePemText(readFileSync(path)) };
+    return { source: path, text: (field === 'denied' ? decodeLeniently : decodePemText)(readFileSync(path)) };
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const advice = field === 'denied' ? 'create it, even if empty' : 'create it with kvorum cert';

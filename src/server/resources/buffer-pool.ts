@@ -1,6 +1,6 @@
 // Limits the blocks of Node's shared Buffer pool. A small message that waits for a slow reader keeps its whole
-// block alive, whereas the queue limits count only the message. Node 26 has blocks of 64 KiB, which would let
-// the same queue hold eight times the memory that it does on earlier versions.
+// block alive, whereas the queue limits count only the message. With Node's blocks of 64 KiB, the same
+// queue would hold eight times the memory.
 
 const blockBytesMax = 8_192;
 

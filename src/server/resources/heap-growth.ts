@@ -17,24 +17,12 @@ const heapGrowingPercentMin = 10;
 let currentPercent: number | undefined;
 
 /**
- * V8 collects the young generation when its buffers take a multiple of this size: 32 MiB with this value, which is that
- * of Node 22. Node 24 waits until 64 MiB start a full collection, and glibc keeps what the dead buffers took. Once the
- * heap exists, the flag has no other effect. Node 20 and 26 do not have it.
- */
-const youngCapacityMiB = 8;
-
-/**
  * Affects the whole process, so call it only in a process dedicated to a node or a backup. A value set in `nodeFlags`,
  * the command line of `node`, takes precedence.
  */
 export function limitHeapGrowth(nodeFlags: readonly string[]): void {
-  const setDefault = (name: string, value: number): boolean => {
-    if (nodeFlags.some((flag) => flag.replaceAll('_', '-').startsWith(name))) return false;
-    setFlagsFromString(`${name}=${value}`);
-    return true;
-  };
-  if (setDefault('--heap-growing-percent', heapGrowingPercent)) currentPercent = heapGrowingPercent;
-  if (process.versions.node.startsWith('24.')) setDefault('--scavenger-max-new-space-capacity-mb', youngCapacityMiB);
+  if (nodeFlags.some((flag) => flag.replaceAll('_', '-').startsWith('--heap-growing-percent'))) return;
+  setFlagsFromString(`--heap-growing-percent=${(currentPercent = heapGrowingPercent)}`);
 }
 
 /**

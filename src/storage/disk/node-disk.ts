@@ -6,7 +6,6 @@ import * as fs from 'node:fs';
 import { join } from 'node:path';
 import type { Disk, DiskFile, DoneCallback } from '../../base/env.js';
 import { DescriptorReserve } from './descriptors.js';
-import { FreeSpaceMeter } from './free-space-meter.js';
 import { withDiskError, diskError, PendingIoTracker, NodeFile, type WriteSyscalls } from './node-file.js';
 import { writeZeros } from './zeros.js';
 
@@ -24,13 +23,11 @@ export class NodeDisk implements Disk {
   private readonly syscalls: WriteSyscalls;
   private readonly descriptors: DescriptorReserve;
   private readonly activity = new PendingIoTracker();
-  private readonly freeSpaceMeter: FreeSpaceMeter;
   private backgroundCloseCount = 0;
 
   /** Tests replace `syscalls` to inject short writes. `descriptors` is closed with the disk. */
   constructor(root: string, syscalls: WriteSyscalls = fs, descriptors: DescriptorReserve = new DescriptorReserve()) {
     this.root = root;
-    this.freeSpaceMeter = new FreeSpaceMeter(root);
     this.syscalls = syscalls;
     this.descriptors = descriptors;
   }
@@ -118,8 +115,9 @@ export class NodeDisk implements Disk {
 
   freeBytes(whenDone: (error: Error | undefined, bytes: number) => void): void {
     const done = this.activity.trackOperation(whenDone);
-    this.freeSpaceMeter.measure().then(
-      (bytes) => setImmediate(done, undefined, bytes),
+    fs.promises.statfs(this.root).then(
+      // Blocks are counted in units of `frsize`. On Docker Desktop's mounts, the block size is 256 times as large.
+      ({ bavail, frsize }) => setImmediate(done, undefined, bavail * frsize),
       (error: unknown) =>
         setImmediate(done, diskError('measure the free space of', this.root, undefined, error as Error), 0),
     );

@@ -2,8 +2,8 @@
 // `level` frees only in a full garbage collection, so fresh batches accumulate hundreds of megabytes.
 //
 // One chained batch is therefore refilled through abstract-level's implementer methods; the public ones close
-// it after one write. `batch(array)` frees its memory but takes 6 µs per operation, twenty times as long
-// (Node 20). The native batch also keeps its contents while its database is closed and opened again.
+// it after one write. `batch(array)` frees its memory but takes 6 µs per operation, twenty times as long.
+// The native batch also keeps its contents while its database is closed and opened again.
 
 import { assertNever } from '../../base/assert.js';
 import { writeByteString, type ByteString } from '../../base/bytes.js';

@@ -116,9 +116,9 @@ function readMany(database: Database, keys: readonly ByteString[]): Promise<(Uin
   return readThreads.run(() => database.getMany(buffers));
 }
 
-/** The CPU time of the process without that of this thread. Node 20 cannot tell them apart, and gets the total. */
+/** The CPU time of the process without that of this thread. */
 function otherThreadsCpuTimeMs(): number {
   const all = process.cpuUsage();
-  const own = (process as { threadCpuUsage?(): NodeJS.CpuUsage }).threadCpuUsage?.() ?? { user: 0, system: 0 };
+  const own = process.threadCpuUsage();
   return (all.user + all.system - own.user - own.system) / 1_000;
 }

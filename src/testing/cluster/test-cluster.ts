@@ -451,8 +451,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Shuts the cluster down; pending calls fail with CLOSED. Call it in a `finally` block where `await using`
-   * is unavailable, as in JavaScript on Node 20. Rejects with INTERNAL if a violation has not been reported
+   * Shuts the cluster down; pending calls fail with CLOSED. `await using` calls it.
+   * Rejects with INTERNAL if a violation has not been reported
    * yet. Repeated calls return the same promise.
    */
   close(): Promise<void> {

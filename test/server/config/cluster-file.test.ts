@@ -52,9 +52,7 @@ describe('the bytes of a cluster file', () => {
     ['UTF-8 with a byte order mark', Buffer.from(`\ufeff${text}`)],
     ['UTF-8 without', Buffer.from(text)],
     ['UTF-16 with a byte order mark', utf16WithMark],
-    ['UTF-16 without', utf16],
     ['UTF-16, big-endian', Buffer.from(utf16WithMark).swap16()],
-    ['UTF-16, big-endian, without', Buffer.from(utf16).swap16()],
   ])('may be %s, with Windows line endings', (_name, bytes) => {
     expect(load(bytes)).toEqual(members.map(({ id, address }) => ({ nodeId: id, address })));
   });
@@ -63,6 +61,9 @@ describe('the bytes of a cluster file', () => {
     const latin1 = Buffer.from(text.replace('n1', 'n\u00e4'), 'latin1');
     expect(() => load(latin1)).toThrow(/cluster\.json is not valid UTF-8 text: save it as UTF-8/);
     expect(() => load(Buffer.from([0xff, 0xfe, 0x00, 0xd8]))).toThrow(/not valid UTF-16LE text: save it as/);
+    const utf32 = Buffer.from(Uint32Array.from(`\ufeff${text}`, (character) => character.charCodeAt(0)).buffer);
+    for (const bytes of [utf16, Buffer.from(utf16).swap16(), utf32])
+      expect(() => load(bytes)).toThrow('cluster.json is UTF-16 without a byte order mark, UTF-32 or binary: save');
   });
 });
 

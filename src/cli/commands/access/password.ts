@@ -1,7 +1,7 @@
 // Reads a password from the terminal or from stdin. It is never an argument, because every user on the machine
 // can read command lines.
 
-import { decodeFileText } from '../../../base/text.js';
+import { decodeFileText } from '../../../base/file-text.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { readStdin } from '../../terminal/options.js';
 import { promptSecret } from '../../terminal/prompt.js';

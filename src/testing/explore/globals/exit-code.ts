@@ -10,11 +10,6 @@ interface Borrower {
 let borrower: Borrower | undefined;
 let realExitCode: ExitCode;
 
-/** The host whose event, or whose promise callbacks, are running. */
-export function currentBorrower(): Borrower | undefined {
-  return borrower;
-}
-
 export function lendExitCode(host: Borrower): void {
   if (borrower === host) return;
   reclaimExitCode();

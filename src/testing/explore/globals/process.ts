@@ -1,7 +1,7 @@
 // The virtual `process` of a host: its listeners, its signals and its exit concern only that host, and never the test runner.
 
 import { KvorumError } from '../../../base/errors.js';
-import { currentBorrower, type ExitCode } from './exit-code.js';
+import type { ExitCode } from './exit-code.js';
 import { Host, hostContext, runOutsideHosts, scenarioName } from './host.js';
 import type { Replacement, VirtualFunction } from './types.js';
 
@@ -66,12 +66,6 @@ function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: ()
   return (!isPrivate && runOutsideHosts(callReal)) || hasListeners;
 }
 
-/** Before Node 24, an error in a microtask is reported without its context. */
-function findThrowingHost([event]: readonly unknown[]): Host | undefined {
-  const host = event === 'uncaughtException' || event === 'uncaughtExceptionMonitor' ? currentBorrower() : undefined;
-  return host instanceof Host ? host : undefined;
-}
-
 function exit(host: Host, [given]: [ExitCode]): never {
   const code = Number(given ?? process.exitCode ?? 0);
   const error = exitError(`${host.name} called process.exit(${code})`);
@@ -113,7 +107,7 @@ function emitWarning(host: Host, [warning]: [string | Error], callReal: () => un
 export function processReplacements(): Replacement[] {
   return [
     ...listenerMethods.map((name) => ({ owner: process, name, call: forwardToListeners(name) })),
-    { owner: process, name: 'emit', call: emit, findHost: findThrowingHost },
+    { owner: process, name: 'emit', call: emit },
     ...Object.entries({ exit, abort, kill, _kill, emitWarning })
       .filter(([name]) => name in process)
       .map(([name, call]) => ({

@@ -14,8 +14,6 @@ export interface Replacement {
   readonly call: VirtualFunction;
   /** Whether `call` takes the place of the property's getter. */
   readonly isGetter?: boolean;
-  /** Finds the host of a call that has no asynchronous context. */
-  readonly findHost?: (parameters: readonly unknown[]) => Host | undefined;
   /** What `util.promisify` makes of it. */
   readonly promisified?: VirtualFunction;
 }

@@ -85,13 +85,7 @@ function toDirectory(key: string): string {
 }
 
 export function groupByKind(targets: readonly Target[]): Map<RequestKind, Target[]> {
-  const targetsByKind = new Map<RequestKind, Target[]>();
-  for (const target of targets) {
-    const group = targetsByKind.get(target.kind) ?? [];
-    targetsByKind.set(target.kind, group);
-    group.push(target);
-  }
-  return targetsByKind;
+  return Map.groupBy(targets, ({ kind }) => kind);
 }
 
 /**
