@@ -2,13 +2,14 @@
 // required minimums follow from the run's duration and its plan (the schedule of faults). This file checks no
 // guarantee and has no side effects.
 
+import { formatDuration } from '../base/units.js';
 import { computeStats, type ChaosStats } from './report/stats.js';
 import { analyzeLeadership, type LeaderChange, type LeaderGap, type LeadershipAnalysis } from './leadership.js';
 import { OutageIndex } from './fault-attribution.js';
 import { faultSpecByName, type PlannedFault } from './plan.js';
 import { pacedRequestRateScale } from './program-plan.js';
 import { targetOperationsPerSecond, type ChaosEvidence } from './run.js';
-import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from './format.js';
+import { formatCount, formatNumber, formatElapsedTime, formatPercent } from './format.js';
 
 /** A count and its required minimum. */
 export interface CoverageMeasure {

@@ -1,4 +1,4 @@
-// Formats numbers, durations and commands for the report, the CLI summary and the messages of a chaos run. No side
+// Formats numbers, times and commands for the report, the CLI summary and the messages of a chaos run. No side
 // effects.
 
 import { countOf } from '../base/plural.js';
@@ -9,17 +9,6 @@ export function formatNumber(value: number): string {
   return Math.round(value)
     .toString()
     .replace(/\B(?=(\d{3})+$)/g, ',');
-}
-
-/** Formats a duration: `820 ms`, `4.2 s`, `3 min 20 s`. */
-export function formatDuration(milliseconds: number): string {
-  if (milliseconds < 0.995) return `${Math.round(milliseconds * 1_000)} µs`;
-  if (milliseconds < 9.95) return `${milliseconds.toFixed(1)} ms`;
-  if (milliseconds < 999.5) return `${Math.round(milliseconds)} ms`;
-  if (milliseconds < 59_950) return `${(milliseconds / 1_000).toFixed(1)} s`;
-  const seconds = Math.round(milliseconds / 1_000);
-  const rest = seconds % 60 === 0 ? '' : ` ${seconds % 60} s`;
-  return `${Math.floor(seconds / 60)} min${rest}`;
 }
 
 /** Formats a time within the run: `0:07`, `12:30`. */

@@ -2,12 +2,12 @@
 // if it obstructed the old leader at that time. Any other change is due to the cluster or the machine. No
 // side effects.
 
+import { formatDuration } from '../base/units.js';
 import { defaultRaftConfig } from '../raft/config.js';
 import type { FaultRecord } from './faults/injector.js';
 import { OutageIndex } from './fault-attribution.js';
 import type { LeadershipPeriod } from './observer.js';
 import type { ChaosEvidence } from './run.js';
-import { formatDuration } from './format.js';
 
 export interface LeaderChange {
   /** When the new leader was first seen. */

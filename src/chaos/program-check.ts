@@ -2,9 +2,10 @@
 // program that never connected to the cluster was not tested. No side effects.
 
 import { assertNever } from '../base/assert.js';
+import { formatDuration } from '../base/units.js';
 import type { FaultRecord } from './faults/injector.js';
 import { outlastedTtlMsMax, type UntestedLease } from './faults/lease-faults.js';
-import { formatCount, formatDuration, formatNumber } from './format.js';
+import { formatCount, formatNumber } from './format.js';
 import type { LeaderGap } from './leadership.js';
 import type { OutputLine, ProgramRecord } from './programs.js';
 import type { ChaosEvidence } from './run.js';

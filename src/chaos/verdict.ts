@@ -3,6 +3,7 @@
 
 import { assertNever } from '../base/assert.js';
 import type { ErrorCode } from '../base/errors.js';
+import { formatDuration } from '../base/units.js';
 import { checkDurability, type FinalState } from '../sim/checkers/raft/durability.js';
 import { checkExactlyOnce } from '../sim/checkers/clients/exactly-once.js';
 import type { Finding } from '../sim/checkers/findings.js';
@@ -32,7 +33,7 @@ import {
 import { describeUnkilledWrites } from './unkilled-writes.js';
 import { describeUnreachedFaults } from './unreached-faults.js';
 import { checkWatcherRecords } from './watch-check.js';
-import { formatCount, formatDuration, formatNumber, formatPercent } from './format.js';
+import { formatCount, formatNumber, formatPercent } from './format.js';
 
 export type CheckResult = 'holds' | 'violated' | 'undecided' | 'skipped';
 

@@ -2,12 +2,13 @@
 
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../base/units.js';
 import { asApiError, getJson } from './data/api.js';
 import type { Lease, LeasePage } from './data/leases.js';
 import { useLoad } from './data/load.js';
 import { currentUser } from './data/session.js';
 import { encodeUtf8, readBytesField, formatKey } from './text/bytes.js';
-import { formatCount, formatDuration, pluralize } from './text/format.js';
+import { formatCount, pluralize } from './text/format.js';
 import { confirmAction, showToast } from './ui/action.js';
 import {
   Badge,

@@ -2,10 +2,11 @@
 
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatBytes } from '../base/units.js';
 import { getJson } from './data/api.js';
 import { useLoad } from './data/load.js';
 import { formatKey, readBytesField, toPrintableLines } from './text/bytes.js';
-import { formatBytes, formatCount } from './text/format.js';
+import { formatCount } from './text/format.js';
 import { Card, EmptyState, Heading, LoadResultView, Notice, PrintableName, Table } from './ui/parts.js';
 
 const columns = [

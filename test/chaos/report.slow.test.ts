@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { escapeHtml, toScriptSafeJson } from '../../src/chaos/report/html.js';
-import { formatDuration, formatNumber } from '../../src/chaos/format.js';
+import { formatNumber } from '../../src/chaos/format.js';
 import { renderReport } from '../../src/chaos/report/report.js';
 import { describeSampling, buildTimelineData } from '../../src/chaos/report/data.js';
 import type { TimelineData } from '../../src/chaos/report/timeline-format.js';
@@ -187,16 +187,8 @@ function decode({ clients, operations }: TimelineData): number[][][] {
   return lanes;
 }
 
-test('numbers, durations and HTML text are formatted for display', () => {
+test('numbers and HTML text are formatted for display', () => {
   expect([0, 999, 1_000, 1_234_567].map(formatNumber)).toEqual(['0', '999', '1,000', '1,234,567']);
-  expect([0.25, 5.21, 217, 4_230, 61_000, 600_000].map(formatDuration)).toEqual([
-    '250 µs',
-    '5.2 ms',
-    '217 ms',
-    '4.2 s',
-    '1 min 1 s',
-    '10 min',
-  ]);
   expect(escapeHtml(`<a b="c">'&\u0007`)).toBe('&lt;a b=&quot;c&quot;&gt;&#39;&amp;\\u0007');
   expect(toScriptSafeJson({ a: '</script>' })).toBe('{"a":"\\u003c/script>"}');
 });

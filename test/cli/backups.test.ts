@@ -48,7 +48,7 @@ describe('ranking backups', () => {
     expect(lines).toContain('n1 is the most up to date (log index 125, term 4');
     expect(lines).toContain('Log entries after index 120 may be uncommitted');
     expect(metadataLines(n1, header.savedMs + 7_300_000).join('\n')).toMatch(
-      /2 h ago[^]*the last 5 entries may be uncommitted/,
+      /2 h 2 min ago[^]*the last 5 entries may be uncommitted/,
     );
   });
 

@@ -181,17 +181,17 @@ test.each<[string, Changes, RegExp[]]>([
   [
     'a node that applies too slowly',
     { metrics: { kvorum_gc_debt_bytes: 0, kvorum_apply_lag_seconds: 20, kvorum_apply_lag_bytes: 2 ** 28 } },
-    [/^warning backlogs n1 268.4 MB of its log wait to be applied/],
+    [/^warning backlogs n1 256 MiB of its log wait to be applied/],
   ],
   ['a low file limit', { metrics: { process_max_fds: 1_024 } }, [/^warning file-limits n1 .*LimitNOFILE=65536/]],
   ['many open files', { metrics: { process_open_fds: 60_000 } }, [/^warning file-limits n1 60000 of 65536/]],
   ['descriptor shortages', { metrics: { kvorum_descriptor_shortages_total: 1 } }, [/^warning file-limits n1/]],
-  ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 60\.0 s ahead/]],
-  ['a wrong local clock', { all: minuteAhead }, [/^warning clocks null the clock of this machine is 60\.0 s behind/]],
+  ['one wrong clock', { node: minuteAhead }, [/^warning clocks n1 its clock is 1 min ahead/]],
+  ['a wrong local clock', { all: minuteAhead }, [/^warning clocks null the clock of this machine is 1 min behind/]],
   [
     'a logged time that is ahead',
     { metrics: { kvorum_logged_time_ahead_seconds: day } },
-    [/^warning clocks n1 the time in its log is 24 hours ahead/],
+    [/^warning clocks n1 the time in its log is 24 h ahead/],
   ],
   ['an imprecise clock', { node: { clockOffset: { minMs: 0, maxMs: 5_000 } } }, []],
   ['a long round trip', { metrics: roundTrip }, [/^warning round-trips n2 .*electionTimeoutMsMin to 4000/]],
@@ -370,9 +370,9 @@ test('a cluster without scheduled backups gets a warning that leaves the status 
 });
 
 test.each<[Values, RegExp[]]>([
-  [{ kvorum_history_keep_seconds: 3_600 }, [/history is kept for 60 minutes.* at least 4500000/]],
+  [{ kvorum_history_keep_seconds: 3_600 }, [/history is kept for 1 h.* at least 4500000/]],
   [{ kvorum_history_keep_seconds: 4_500, kvorum_backup_gap_seconds: 0 }, []],
-  [{ kvorum_history_keep_seconds: 4_500, kvorum_backup_gap_seconds: 600 }, [/gaps of at least 10 minutes/]],
+  [{ kvorum_history_keep_seconds: 4_500, kvorum_backup_gap_seconds: 600 }, [/gaps of at least 10 min/]],
 ])('gaps between backups get a warning that leaves the status ok: %j', (metrics, expected) => {
   const { status, findings } = diagnose(observationWith({ metrics: { ...hourly, ...metrics } }));
   expect([status, findings.map(({ message, advice }) => `${message} ${advice}`)]).toEqual([

@@ -3,7 +3,7 @@
 import * as fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { formatLogLine } from '../../src/local/log-lines.js';
-import { alignColumns, entryToJson, fitColumns, formatBytes } from '../../src/cli/terminal/output.js';
+import { alignColumns, entryToJson, fitColumns } from '../../src/cli/terminal/output.js';
 import { progressBar, Progress } from '../../src/cli/terminal/progress.js';
 
 describe('entryToJson', () => {
@@ -75,17 +75,6 @@ describe('tables and numbers', () => {
       ['n1', 'y'],
     ];
     expect(fitColumns(rows, [], 80)).toEqual(['n\\x1b[2J  x', 'n1        y']);
-  });
-
-  test('byte counts are formatted with units', () => {
-    expect([0, 999, 1_000, 12_345_678, 999_960_000, 5e9].map(formatBytes)).toEqual([
-      '0 B',
-      '999 B',
-      '1.0 kB',
-      '12.3 MB',
-      '1.0 GB',
-      '5.0 GB',
-    ]);
   });
 
   test('a progress bar stays between empty and full for any input', () => {

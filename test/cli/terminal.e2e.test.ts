@@ -88,7 +88,7 @@ describe.runIf(hasTerminals)('on a terminal', () => {
     await untilPrints(dev, new RegExp(`${leader} ended by SIGKILL; press r to restart it[^]*${successor}`));
     expect(dev.stdout()).not.toMatch(new RegExp(`${leader} is (still )?the leader`));
     press('r');
-    await untilPrints(dev, new RegExp(`${leader} is ready again after \\d+\\.\\d s; n\\d is the leader`));
+    await untilPrints(dev, new RegExp(`${leader} is ready again after [\\d.]+ m?s; n\\d is the leader`));
     const table = await until(async () => {
       const shown = await outputAfterKey('s', /\d of 3 nodes reachable/);
       // A node's log message, such as a slow-disk warning, is not a row of the table.

@@ -40,8 +40,8 @@ test.for(['a', '订单', '😀', '👩‍👩‍👧'])('no line with names of %
 test('80 columns hold every figure, but a column of zeros gives way to an address', () => {
   const linesOf = (withAddresses: boolean) => usageLines(usageOf('orders'), { ...layout, withAddresses, width: 80 });
   expect(linesOf(false).slice(3, 5)).toEqual([
-    'user    reads/s  writes/s   bytes/s  failed/s  refused/s  conns  watches  leases',
-    'orders    42100        95  114.2 kB        71          3      9        0       3',
+    'user    reads/s  writes/s  bytes/s  failed/s  refused/s  conns  watches  leases',
+    'orders    42100        95  112 KiB        71          3      9        0       3',
   ]);
-  expect(linesOf(true)[5]).toBe('  192.168.100.200   42100       95 114.2 kB       71         3     9      3');
+  expect(linesOf(true)[5]).toBe('  192.168.100.200   42100       95 112 KiB       71         3     9      3');
 });

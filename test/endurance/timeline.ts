@@ -4,8 +4,9 @@
 import { once, setMaxListeners } from 'node:events';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { formatDuration } from '../../src/base/units.js';
 import { abortableSleep } from '../../src/chaos/clock.js';
-import { formatDuration, formatElapsedTime } from '../../src/chaos/format.js';
+import { formatElapsedTime } from '../../src/chaos/format.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import type { WrittenData } from './backups.js';
 import { Deployments } from './deployments.js';

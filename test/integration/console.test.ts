@@ -223,7 +223,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await kv.put('voucher', 'new', { ttlMs: 5 * 3_600_000 });
     const { leaseId } = (await kv.get('voucher')) ?? expect.unreachable();
     await go('#/keys?key=voucher');
-    await shows('in 5 h');
+    await shows(/in (5 h|4 h 5\d min)/);
     await go('#/keys?key=voucher&tab=History');
     await page.getByLabel('Allow changes').check();
     await click('Restore');

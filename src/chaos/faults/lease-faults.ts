@@ -5,8 +5,8 @@
 // renewed or released while a service is stopped, another program holds it, and the fault tries again.
 
 import { Prng } from '../../base/prng.js';
+import { formatDuration } from '../../base/units.js';
 import { abortableSleep, type RunClock } from '../clock.js';
-import { formatDuration } from '../format.js';
 import type { LinkRule, ProxiedLinks } from '../links.js';
 import { leaseFaultIntervalMs, leaseFaultStartMsMax, type FaultName, type PlannedLeaseFault } from '../plan.js';
 import { deadlineNs, wasRenewedAfter, type Holding, type ProgramLeases } from '../program-leases.js';

@@ -3,6 +3,7 @@
 
 import { assertNever } from '../../base/assert.js';
 import type { Prng } from '../../base/prng.js';
+import { formatBytes } from '../../base/units.js';
 import type { LinkRule } from '../links.js';
 import type { FaultName } from '../plan.js';
 
@@ -135,7 +136,7 @@ function impairNetwork(
   const bytesPerSecond = prng.integer(10_000, 200_000);
   return {
     rule: { trafficShape: (from, to) => (touches(from, to) ? { bytesPerSecond } : undefined) },
-    description: `${where}: ${Math.round(bytesPerSecond / 1_000)} kB per second`,
+    description: `${where}: ${formatBytes(bytesPerSecond)} per second`,
   };
 }
 

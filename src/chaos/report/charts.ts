@@ -3,9 +3,10 @@
 // readable at any width. They need no script.
 
 import { assertNever } from '../../base/assert.js';
+import { formatDuration } from '../../base/units.js';
 import { finalReadClientId, type ChaosEvidence } from '../run.js';
 import { isWrite, percentile } from './stats.js';
-import { formatCount, formatDuration, formatNumber, formatElapsedTime } from '../format.js';
+import { formatCount, formatNumber, formatElapsedTime } from '../format.js';
 import { escapeHtml } from './html.js';
 import { shortLabels } from './labels.js';
 import { faultSpecByName } from '../plan.js';

@@ -1,9 +1,10 @@
 // Renders the coverage section of the chaos report: actual and required counts, the reasons for leader
 // changes and leaderless periods, and notes on each node.
 
+import { formatDuration } from '../../base/units.js';
 import type { LeaderChange, LeaderGap } from '../leadership.js';
 import type { CoverageMeasure, Coverage, NodeCoverage } from '../coverage.js';
-import { formatCount, formatDuration, formatNumber, formatElapsedTime, formatPercent } from '../format.js';
+import { formatCount, formatNumber, formatElapsedTime, formatPercent } from '../format.js';
 import type { ChaosStats } from './stats.js';
 import { escapeHtml } from './html.js';
 

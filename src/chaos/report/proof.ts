@@ -2,9 +2,9 @@
 // bars in call order and as a table. No side effects.
 
 import { assertNever } from '../../base/assert.js';
+import { formatDuration } from '../../base/units.js';
 import type { HistoryOperation } from '../../sim/history/file.js';
 import { quote } from '../../sim/history/file.js';
-import { formatDuration } from '../format.js';
 import { escapeHtml } from './html.js';
 import { finalReadClientId } from '../run.js';
 import { linearizabilityCheckName, type Check } from '../verdict.js';

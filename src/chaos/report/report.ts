@@ -4,8 +4,9 @@
 
 import { readFileSync } from 'node:fs';
 import { assertNever } from '../../base/assert.js';
+import { formatDuration } from '../../base/units.js';
 import { computeStats, type ChaosStats } from './stats.js';
-import { formatCount, formatDuration, formatNumber, formatElapsedTime } from '../format.js';
+import { formatCount, formatNumber, formatElapsedTime } from '../format.js';
 import { escapeHtml, toScriptSafeJson } from './html.js';
 import type { FaultRecord } from '../faults/injector.js';
 import { faultSpecByName } from '../plan.js';

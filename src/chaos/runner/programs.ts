@@ -3,9 +3,10 @@
 
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { formatDuration } from '../../base/units.js';
 import { Supervisor } from '../../local/children/supervisor.js';
 import { abortableSleep, RunClock } from '../clock.js';
-import { formatCommand, formatDuration } from '../format.js';
+import { formatCommand } from '../format.js';
 import {
   appId,
   checkProgramId,

@@ -4,8 +4,9 @@ import type { BackupTotals } from '../../backup/bodies.js';
 import type { BackupHeader } from '../../client/index.js';
 import { escapeControls } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
+import { formatBytes, formatDuration } from '../../base/units.js';
 import { formatPeriod, type Period } from '../../server/backup/periods.js';
-import { alignColumns, formatBytes } from '../terminal/output.js';
+import { alignColumns } from '../terminal/output.js';
 
 /** What has been read from a backup file. */
 export interface InspectedBackup {
@@ -42,7 +43,7 @@ export function metadataLines(backup: InspectedBackup, nowMs: number): string[] 
     ['cluster', describeCluster(header)],
     ['from', from],
     ...salvageRows(header),
-    ['saved', `${formatDate(header.savedMs)}, ${formatAge(nowMs - header.savedMs)} ago`],
+    ['saved', `${formatDate(header.savedMs)}, ${formatDuration(nowMs - header.savedMs)} ago`],
     ['revision', String(revision)],
     ['history', history],
     ['covers', period === undefined ? unknownPeriodText : formatPeriod(period)],
@@ -107,16 +108,4 @@ export function backupToJson({
 /** Formats a time as ISO 8601, with a precision of seconds. */
 export function formatDate(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
-}
-
-const ageUnits = [
-  ['d', 86_400_000],
-  ['h', 3_600_000],
-  ['min', 60_000],
-] as const;
-
-/** Formats an age in the largest unit that fits at least twice. */
-function formatAge(ms: number): string {
-  const unit = ageUnits.find(([, size]) => ms >= 2 * size);
-  return unit === undefined ? `${Math.max(0, Math.round(ms / 1_000))} s` : `${Math.floor(ms / unit[1])} ${unit[0]}`;
 }

@@ -3,6 +3,7 @@
 
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { formatBytes } from '../../base/units.js';
 import { decryptBackup } from '../../backup/encryption.js';
 import { BackupVerifier } from '../../backup/verifier.js';
 import { KvorumError } from '../../client/index.js';
@@ -10,7 +11,7 @@ import { listBackupFiles, readBackupSummary } from '../../server/backup/catalog.
 import { backupPeriod } from '../../server/backup/periods.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
-import { formatBytes, printMessage, writeJson, writeLine } from '../terminal/output.js';
+import { printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import type { IdentityFlags } from './key-options.js';
 import { readIdentities, warnIfNamedAsEncrypted } from './keys.js';

@@ -1,8 +1,8 @@
 // Prints how far a restore is. It prints whole lines, because the node's log on stderr would garble a redrawn one.
 
 import { describeProgress, ProgressMeter } from '../../base/progress-meter.js';
+import { formatBytes } from '../../base/units.js';
 import type { ReadProgress } from '../../server/backup/file.js';
-import { formatBytes } from '../terminal/output.js';
 
 const firstLineDelayMs = 2_000;
 const lineIntervalMs = 5_000;

@@ -2,8 +2,9 @@
 
 import { readFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
+import { formatBytes } from '../../base/units.js';
 import { UsageError } from '../terminal/exit-codes.js';
-import { alignColumns, formatBytes } from '../terminal/output.js';
+import { alignColumns } from '../terminal/output.js';
 import type { FailoverResult } from './failover.js';
 import type { LoadResult, Workload } from './load.js';
 import type { ProcessMemory, CpuUsage } from './processes.js';

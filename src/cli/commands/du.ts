@@ -4,11 +4,12 @@ import type { Command } from 'commander';
 import { fromByteString, prefixEnd, toByteString } from '../../base/bytes.js';
 import { bytesToJson, escapeKey, parseKey } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
+import { formatBytes } from '../../base/units.js';
 import { KvorumError, type ClusterStatus, type Kvorum } from '../../client/index.js';
 import { PrefixSizes, type PrefixSize, type SizeReport } from '../prefix-sizes.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
-import { alignColumns, formatBytes, writeJson, writeLine } from '../terminal/output.js';
+import { alignColumns, writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
 
 interface DuFlags extends ClientFlags {

@@ -6,9 +6,10 @@ import { KvorumError, type KvorumClient, type NodeReport } from '../../client/in
 import { findMemberByName } from '../../client/members/names.js';
 import { scrubMethod } from '../../client/status/scrub.js';
 import { escapeControls } from '../../base/escapes.js';
+import { formatBytes, formatDuration } from '../../base/units.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
-import { formatBytes, writeJson, writeLine } from '../terminal/output.js';
+import { writeJson, writeLine } from '../terminal/output.js';
 import { Progress } from '../terminal/progress.js';
 
 interface ScrubFlags extends ClientFlags {
@@ -83,7 +84,7 @@ async function scrubNode(
   const intact = state === 'intact';
   if (json) await writeJson({ node: id, intact, verifiedBytes, durationMs, problem: intact ? null : problem });
   else if (intact)
-    await writeLine(`${id}: intact, ${formatBytes(verifiedBytes)} verified in ${(durationMs / 1_000).toFixed(1)} s`);
+    await writeLine(`${id}: intact, ${formatBytes(verifiedBytes)} verified in ${formatDuration(durationMs)}`);
   else await writeLine(escapeControls(`${id}: corrupt: ${problem}`));
   return intact ? undefined : problem;
 }

@@ -1,9 +1,9 @@
 // Formats the report of `kvorum top` so that no line is wider than the terminal.
 
 import { escapeControls, escapeKey } from '../../base/escapes.js';
+import { formatBytes } from '../../base/units.js';
 import type { CallerFigure, CallerFigures, ClusterUsage, KeyRow } from '../../client/usage/cluster-usage.js';
 import { displayWidth, shortenToWidth } from '../terminal/display-width.js';
-import { formatBytes } from '../terminal/output.js';
 
 /** The name of a column is also its value for `--sort`. */
 export const columns: readonly (readonly [name: string, title: string, figure: CallerFigure])[] = [

@@ -2,6 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { escapeKey, parseKey } from '../../base/escapes.js';
+import { formatDuration } from '../../base/units.js';
 import { conditionOption } from '../../client/calls/undefined-conditions.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
@@ -49,19 +50,9 @@ export function addTtlCommand(program: Command): void {
 async function printTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
   const ttl = await withClient(flags, (client) => client.getTtl(key, { timeoutMs: flags.timeout }));
   if (ttl === undefined) return failForMissingKey(key, flags);
-  const format = process.stdout.isTTY ? formatTimeLeft : formatTtl;
+  const format = process.stdout.isTTY ? formatDuration : formatTtl;
   if (flags.json) await writeJson(ttl);
   else await writeLine(ttl.remainingMs === null ? 'no TTL' : `expires in ${format(ttl.remainingMs)}`);
-}
-
-/** Formats a time in its two largest units, such as `6d 23h`. */
-export function formatTimeLeft(timeMs: number): string {
-  const seconds = Math.ceil(timeMs / 1_000);
-  const minutes = Math.floor(seconds / 60);
-  const hours = Math.floor(minutes / 60);
-  if (hours >= 24) return `${Math.floor(hours / 24)}d ${hours % 24}h`;
-  if (hours > 0) return `${hours}h ${minutes % 60}m`;
-  return minutes > 0 ? `${minutes}m ${seconds % 60}s` : `${seconds}s`;
 }
 
 async function changeTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {

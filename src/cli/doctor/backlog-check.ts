@@ -1,8 +1,8 @@
 // Checks that each node keeps up with its background work. That writers are slowed down is shown, but is no finding.
 
-import { formatBytes } from '../terminal/output.js';
+import { formatBytes, formatDuration } from '../../base/units.js';
 import type { ClusterObservation, NodeObservation } from './observation.js';
-import { checkEachNode, formatDuration, warningProblem, type CheckResult, type Problem } from './results.js';
+import { checkEachNode, warningProblem, type CheckResult, type Problem } from './results.js';
 
 const explanationByCause: Readonly<Record<string, readonly [reason: string, advice: string]>> = {
   backup: ['backups block its deletion', 'Let the backup finish or stop it, and leave more time between backups.'],

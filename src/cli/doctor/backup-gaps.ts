@@ -1,7 +1,8 @@
 // Checks whether the scheduled backups can restore every moment. A gap may be acceptable, so the warnings are advisory.
 
+import { formatDuration } from '../../base/units.js';
 import type { NodeObservation } from './observation.js';
-import { formatDuration, warningProblem, type Problem } from './results.js';
+import { warningProblem, type Problem } from './results.js';
 
 export function findBackupGapProblems(nodes: readonly NodeObservation[]): Problem[] {
   const scheduled = nodes.filter(({ metrics }) => (metrics?.value('kvorum_backup_interval_seconds') ?? 0) > 0);

@@ -1,5 +1,6 @@
 // The check of `kvorum doctor` for the kit's event logs: whether expired events and streams are deleted. It only reads.
 
+import { formatDuration } from '../../base/units.js';
 import { hasReadRights } from '../../client/access/read-rights.js';
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { ClusterClock } from '../../kit/common/cluster-clock.js';
@@ -9,7 +10,7 @@ import { discoverKit } from '../../kit/overview/discovery.js';
 import { summarizeLog } from '../../kit/overview/log-summary.js';
 import { explainRetentionBehind } from '../../kit/overview/retention-lag.js';
 import type { KitSummary } from '../../kit/overview/types.js';
-import { formatDuration, warningProblem, type CheckResult, type Problem } from './results.js';
+import { warningProblem, type CheckResult, type Problem } from './results.js';
 
 const logsMax = 50;
 

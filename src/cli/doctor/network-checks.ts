@@ -1,17 +1,10 @@
 // The `kvorum doctor` checks of what nodes need in order to work together: clocks and certificates.
 
+import { formatDuration } from '../../base/units.js';
 import { newCaCommand } from '../certificates/defaults.js';
 import { smallestSkewMs, midpointMs, type ClockOffset } from './clock-offset.js';
 import type { ClusterObservation } from './observation.js';
-import {
-  checkEachNode,
-  criticalProblem,
-  dayMs,
-  formatDuration,
-  warningProblem,
-  type CheckResult,
-  type Problem,
-} from './results.js';
+import { checkEachNode, criticalProblem, dayMs, warningProblem, type CheckResult, type Problem } from './results.js';
 
 const clockSkewMsMax = 1_000;
 const localClockOffset: ClockOffset = { minMs: 0, maxMs: 0 };

@@ -1,17 +1,10 @@
 // Checks each node's disk, file limit, quota and backups. The thresholds follow the alert rules that kvorum ships.
 
+import { formatBytes, formatDuration } from '../../base/units.js';
 import { estimateDataBytes, requiredDiskBytes } from '../../server/resources/disk-sizing.js';
-import { formatBytes } from '../terminal/output.js';
 import { findBackupGapProblems } from './backup-gaps.js';
 import type { NodeObservation, ClusterObservation } from './observation.js';
-import {
-  checkEachNode,
-  criticalProblem,
-  formatDuration,
-  warningProblem,
-  type CheckResult,
-  type Problem,
-} from './results.js';
+import { checkEachNode, criticalProblem, warningProblem, type CheckResult, type Problem } from './results.js';
 import type { MetricSamples } from './samples.js';
 
 const fsyncMetricName = 'kvorum_log_sync_duration_seconds';

@@ -50,11 +50,3 @@ export function criticalProblem(message: string, advice: string): Problem {
 }
 
 export const dayMs = 86_400_000;
-
-export function formatDuration(durationMs: number): string {
-  if (durationMs < 1_000) return `${durationMs.toFixed(durationMs < 10 ? 1 : 0)} ms`;
-  if (durationMs < 120_000) return `${(durationMs / 1_000).toFixed(1)} s`;
-  if (durationMs < 7_200_000) return `${Math.round(durationMs / 60_000)} minutes`;
-  if (durationMs < 2 * dayMs) return `${Math.round(durationMs / 3_600_000)} hours`;
-  return `${Math.floor(durationMs / dayMs)} days`;
-}

@@ -1,9 +1,10 @@
 // The `kvorum doctor` check of whether the election timeouts fit the round trips between the members.
 
+import { formatDuration } from '../../base/units.js';
 import { longestFittingRoundTripMs } from '../../server/config/round-trips.js';
 import { listMemberLinks, type MemberLink } from '../member-links.js';
 import type { ClusterObservation } from './observation.js';
-import { checkEachNode, formatDuration, warningProblem, type CheckResult, type Problem } from './results.js';
+import { checkEachNode, warningProblem, type CheckResult, type Problem } from './results.js';
 
 /** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
 const defaultElectionTimeoutMs = 1_000;

@@ -3,8 +3,8 @@
 // one.
 
 import { describeProgress, ProgressMeter, type ProgressEstimate } from '../../base/progress-meter.js';
+import { formatBytes } from '../../base/units.js';
 import type { ClusterMember } from '../../client/index.js';
-import { formatBytes } from './output.js';
 
 const pollMs = 500;
 /** A progress line is printed once per this many polls, which is every five seconds. */

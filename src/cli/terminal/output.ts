@@ -194,12 +194,3 @@ export function fitColumns(
     return rest.length > 1 ? ['', ...alignColumns(rest, numericColumns)] : [];
   });
 }
-
-/** Formats a byte count, such as `0 B` or `12.3 MB`. */
-export function formatBytes(bytes: number): string {
-  if (bytes < 1_000) return `${bytes} B`;
-  for (const [unit, size] of [['kB', 1e3] as const, ['MB', 1e6] as const]) {
-    if (bytes < size * 999.95) return `${(bytes / size).toFixed(1)} ${unit}`;
-  }
-  return `${(bytes / 1e9).toFixed(1)} GB`;
-}

@@ -2,12 +2,13 @@
 
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
 import { toPrintableLines } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
-import { formatDuration, formatTime } from '../text/format.js';
+import { formatTime } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
 import { Card, Form, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 

@@ -1,12 +1,12 @@
 // The fault buttons of `kvorum dev`, and its timeline of terms and leaders.
 
 import type { VNode } from 'preact';
+import { formatDuration } from '../../base/units.js';
 import { asApiError, send } from '../data/api.js';
 import { devClusterState, type NodeRoleSample, type DevState } from '../data/cluster.js';
 import { reloadAll } from '../data/load.js';
 import { config } from '../data/session.js';
 import { buildJsonCall } from '../text/curl.js';
-import { formatDuration } from '../text/format.js';
 import { showToast } from '../ui/action.js';
 import { Card, LoadResultView } from '../ui/parts.js';
 

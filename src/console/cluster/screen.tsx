@@ -1,11 +1,12 @@
 // The cluster screen: health, warnings, nodes and rates.
 
 import type { VNode } from 'preact';
+import { formatBytes, formatDuration } from '../../base/units.js';
 import { send } from '../data/api.js';
 import { devClusterState, nodeLag, rateSamples, status, type NodeReport, type Status } from '../data/cluster.js';
 import { useLoad } from '../data/load.js';
 import { config } from '../data/session.js';
-import { formatBytes, formatCount, formatDuration, pluralize } from '../text/format.js';
+import { formatCount, pluralize } from '../text/format.js';
 import { Badge, PropertyList, Heading, Notice, type Tone } from '../ui/parts.js';
 import { Chart } from './chart.js';
 import { FaultButtons, Timeline } from './faults.js';
@@ -127,12 +128,16 @@ function NodeCard({ cluster, node }: { readonly cluster: Status; readonly node: 
           Lag: formatCount(nodeLag(cluster, node)),
           Applied: formatCount(node.appliedIndex),
           Version: node.version ?? '–',
-          Data: formatBytes(node.dbBytes),
-          Log: formatBytes(node.logBytes),
-          'Disk free': formatBytes(node.diskFreeBytes),
+          Data: formatSize(node.dbBytes),
+          Log: formatSize(node.logBytes),
+          'Disk free': formatSize(node.diskFreeBytes),
         }}
       />
       {fault && <FaultButtons sample={fault} />}
     </section>
   );
+}
+
+function formatSize(bytes: number | undefined): string {
+  return bytes === undefined ? '–' : formatBytes(bytes);
 }

@@ -2,12 +2,13 @@
 
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { formatBytes, formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { buildDeleteCall, parseEntry, buildPutCall, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { formatKey, type ByteString } from '../text/bytes.js';
-import { formatBytes, formatCount, formatDuration, formatTime } from '../text/format.js';
+import { formatCount, formatTime } from '../text/format.js';
 import { CurlButton, confirmAction } from '../ui/action.js';
 import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';

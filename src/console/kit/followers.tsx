@@ -1,11 +1,12 @@
 // The followers of an event log, and skipping the event that blocks one.
 
 import type { VNode } from 'preact';
+import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { decodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
-import { formatDuration, formatTime, pluralize } from '../text/format.js';
+import { formatTime, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
 import { Badge, Card, EmptyState, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import type { KitError } from './model.js';

@@ -1,10 +1,11 @@
 // The registered instances of a service.
 
 import type { VNode } from 'preact';
+import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
-import { formatCount, formatDuration } from '../text/format.js';
+import { formatCount } from '../text/format.js';
 import { Card, EmptyState, PrintableName, LoadResultView, Table } from '../ui/parts.js';
 
 interface InstanceList {

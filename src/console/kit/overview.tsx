@@ -1,11 +1,12 @@
 // The overview of all task queues and event logs: one row each, with the work that needs an operator.
 
 import type { VNode } from 'preact';
+import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo } from '../data/route.js';
 import { encodeUtf8, toPrintableLines, type ByteString } from '../text/bytes.js';
-import { formatCount, formatDuration } from '../text/format.js';
+import { formatCount } from '../text/format.js';
 import { Badge, Card, LoadResultView, Notice, PrintableName, Table, type Tone } from '../ui/parts.js';
 import type { TaskState, TaskTab } from './model.js';
 

@@ -1,9 +1,10 @@
 // The components that the views of the kit share.
 
 import type { VNode } from 'preact';
+import { formatBytes } from '../../base/units.js';
 import { decodeUtf8, encodeUtf8, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
-import { formatBytes, formatTime, indentJson, pluralize } from '../text/format.js';
+import { formatTime, indentJson, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
 import { Badge, PrintableName, WriteButton } from '../ui/parts.js';
 import { linkToTask, type Task, type TaskBlocker, type TaskState, type TaskWait, type ValuePreview } from './model.js';

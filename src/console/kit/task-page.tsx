@@ -2,11 +2,12 @@
 
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
+import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { encodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
-import { formatDuration, formatTime, pluralize } from '../text/format.js';
+import { formatTime, pluralize } from '../text/format.js';
 import { Badge, Card, PrintableName, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
 import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
 import { Messages, type TaskMessages } from './messages.js';
@@ -208,7 +209,7 @@ function StepItem({ step, hasFailed }: { readonly step: Step; readonly hasFailed
   const times = [
     wait?.kind,
     startedMs !== undefined && formatTime(startedMs),
-    elapsedMs !== undefined && `took ${elapsedMs < 2_000 ? `${elapsedMs} ms` : formatDuration(elapsedMs)}`,
+    elapsedMs !== undefined && `took ${formatDuration(elapsedMs)}`,
     settledMs !== undefined && `${state} ${formatTime(settledMs)}`,
   ];
   const { prefix = '', idPrefix = '', count = 0 } = wait?.children ?? {};

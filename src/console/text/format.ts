@@ -1,4 +1,4 @@
-// Formats numbers, sizes, durations, times and JSON.
+// Formats numbers, times and JSON.
 
 import { countOf } from '../../base/plural.js';
 
@@ -10,19 +10,6 @@ export function formatCount(count: number | undefined): string {
 
 export function pluralize(count: number, noun: string): string {
   return countOf(count, noun, `${noun}s`, formatCount);
-}
-
-export function formatBytes(bytes: number | undefined): string {
-  if (bytes === undefined) return '–';
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1_024 ** power).toFixed(1))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`;
-}
-
-export function formatDuration(ms: number): string {
-  const seconds = Math.round(ms / 1_000);
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7_200) return `${Math.round(seconds / 60)} min`;
-  return seconds < 172_800 ? `${Math.round(seconds / 3_600)} h` : `${Math.round(seconds / 86_400)} days`;
 }
 
 /** In the browser's time zone. */

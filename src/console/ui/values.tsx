@@ -2,10 +2,11 @@
 
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
+import { formatBytes } from '../../base/units.js';
 import { decodeUtf8, hexDump, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { diffValues } from '../text/diff.js';
 import { describeLayout, splitVersionOrBomPrefix, toEditable } from '../text/editable.js';
-import { formatBytes, indentJson } from '../text/format.js';
+import { indentJson } from '../text/format.js';
 import { Badge, Tabs } from './parts.js';
 
 type Format = 'JSON' | 'Text' | 'Hex';

@@ -4,6 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import { checkSettings, mebibyte } from '../../base/settings.js';
+import { formatBytes } from '../../base/units.js';
 import { flushBacklogFactor, nodeSettings, type NodeConfig } from './node-config.js';
 
 export type MemoryBudgetPart = 'keys' | 'groups' | 'entries';
@@ -120,10 +121,6 @@ function overBudgetError(options: MemoryOptions, bounds: MemoryBounds, sumBytes:
     `${formatBytes(bounds[name])} (${options[name] === undefined ? 'not set' : 'set'})`;
   return new KvorumError(
     'CONFIG',
-    `the memory budget is ${formatBytes(bounds.budgetBytes)}, but its parts take ${formatBytes(sumBytes)}: store.cacheBytesMax ${describePart('cacheBytesMax')}, ${memtableMemoryFactor} times store.groupBytesMax ${describePart('groupBytesMax')}, raft.entryCacheBytesMax ${describePart('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
+    `the memory budget is ${formatBytes(bounds.budgetBytes)}, but its parts take ${formatBytes(sumBytes)}, ${formatBytes(sumBytes - bounds.budgetBytes)} too much: store.cacheBytesMax ${describePart('cacheBytesMax')}, ${memtableMemoryFactor} times store.groupBytesMax ${describePart('groupBytesMax')}, raft.entryCacheBytesMax ${describePart('entryCacheBytesMax')}; raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set`,
   );
-}
-
-function formatBytes(bytes: number): string {
-  return bytes % mebibyte === 0 ? `${bytes / mebibyte} MiB` : `${bytes.toLocaleString('en')} bytes`;
 }

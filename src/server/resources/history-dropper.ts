@@ -3,7 +3,7 @@
 // time after a compaction, so the leader uses only what a member has measured after freeing all that it could.
 
 import type { Millis, NodeId } from '../../base/env.js';
-import { mebibyte } from '../../base/settings.js';
+import { formatBytes } from '../../base/units.js';
 import type { Revision } from '../../kv/commands.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import type { PeerProgress, Raft } from '../../raft/raft.js';
@@ -159,7 +159,7 @@ export class HistoryDropper {
 function describeDroppedHistory(drop: HistoryDropped): string {
   const { member, fromRevision, revision, fromMs, throughMs, freedBytes } = drop;
   const period = `from ${formatTime(fromMs)} to ${formatTime(throughMs)} (revisions ${fromRevision} to ${revision - 1})`;
-  return `the history ${period} was dropped to free ${formatSize(freedBytes)}, because node ${member} was short of disk space`;
+  return `the history ${period} was dropped to free ${formatBytes(freedBytes)}, because node ${member} was short of disk space`;
 }
 
 export const explanationByReason: Readonly<Record<HistoryKept['reason'], string>> = {
@@ -170,13 +170,9 @@ export const explanationByReason: Readonly<Record<HistoryKept['reason'], string>
 };
 
 function describeKeptHistory({ member, reason, neededBytes }: HistoryKept): string {
-  return `node ${member} needs ${formatSize(neededBytes)} more disk space, and ${explanationByReason[reason]}`;
+  return `node ${member} needs ${formatBytes(neededBytes)} more disk space, and ${explanationByReason[reason]}`;
 }
 
 export function formatTime(wallMs: Millis): string {
   return new Date(wallMs).toISOString().replace(/\.\d+Z$/, 'Z');
-}
-
-function formatSize(bytes: number): string {
-  return `${Math.ceil(bytes / mebibyte)} MiB`;
 }

@@ -35,7 +35,7 @@ describe('kvorum dev', () => {
     const directory = join(temporaryDirectory(), 'data');
     const dev = startDev(directory, await firstPort());
     await untilReady(dev);
-    expect(dev.command.stdout()).toMatch(/ready after \d+\.\d s: 3 nodes, leader n[123]/);
+    expect(dev.command.stdout()).toMatch(/ready after [\d.]+ m?s: 3 nodes, leader n[123]/);
     expect(dev.command.stdout()).toContain(dev.endpoints);
     expect(readFileSync(join(directory, '.gitignore'), 'utf8')).toMatch(/^\*$/m);
 

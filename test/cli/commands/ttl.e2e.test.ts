@@ -1,7 +1,6 @@
 // What the commands print about TTLs and their leases.
 
 import { afterEach, expect, test } from 'vitest';
-import { formatTimeLeft } from '../../../src/cli/commands/ttl.js';
 import { cleanUpAll, runCommand, startSingleNode } from '../../e2e/processes.js';
 
 afterEach(cleanUpAll);
@@ -28,8 +27,4 @@ test('undo names leased keys, and lease list labels TTL leases for a user who ma
   const { stdout } = await run('lease', 'list');
   expect(stdout).toMatch(/^\d+\t6\d{5}s\t\d+s\t1\tttl$/m);
   expect(stdout).toMatch(/^\d+\t3600s\t\d+s\t0$/m);
-});
-
-test('a terminal shows the time left in its two largest units', () => {
-  expect([1, 59_001, 5_400_000, 604_000_000].map(formatTimeLeft)).toEqual(['1s', '1m 0s', '1h 30m', '6d 23h']);
 });

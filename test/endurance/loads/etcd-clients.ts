@@ -6,7 +6,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { connect } from 'node:tls';
 import { Etcd3 } from 'etcd3';
-import { formatDuration } from '../../../src/chaos/format.js';
+import { formatDuration } from '../../../src/base/units.js';
 import type { KvorumClient } from '../../../src/client/index.js';
 import type { Rig } from '../rig.js';
 import type { FeedSpan } from './event-streams.js';

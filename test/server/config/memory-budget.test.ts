@@ -78,7 +78,7 @@ describe('the memory budget', () => {
 
   test('is rejected with the sizes and advice', () => {
     expect(() => configOf({ budget: 64, cache: 48, group: 8 })).toThrow(
-      'test.json: the memory budget is 64 MiB, but its parts take 81 MiB: ' +
+      'test.json: the memory budget is 64 MiB, but its parts take 81 MiB, 17 MiB too much: ' +
         'store.cacheBytesMax 48 MiB (set), ' +
         '4 times store.groupBytesMax 8 MiB (set), raft.entryCacheBytesMax 1 MiB (not set); ' +
         'raise memory.budgetBytes or --memory-budget, or lower or leave out a part that is set',

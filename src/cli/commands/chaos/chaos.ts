@@ -6,6 +6,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { randomInt } from 'node:crypto';
 import { assertNever } from '../../../base/assert.js';
 import { hasSignals } from '../../../base/platform.js';
+import { formatDuration } from '../../../base/units.js';
 import {
   appFaults,
   tlsFaults,
@@ -17,7 +18,6 @@ import {
   type FaultName,
 } from '../../../chaos/plan.js';
 import { outlastedTtlMsMax } from '../../../chaos/faults/lease-faults.js';
-import { formatDuration } from '../../../chaos/format.js';
 import { chooseThoroughSeconds, thoroughSecondsMax } from '../../../chaos/thorough-plan.js';
 import type { Verdict } from '../../../chaos/verdict.js';
 import { checkProgramsExist } from './programs.js';

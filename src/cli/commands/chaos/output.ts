@@ -14,16 +14,10 @@ import type { ChaosEvidence } from '../../../chaos/run.js';
 import type { Check, Verdict } from '../../../chaos/verdict.js';
 import type { Coverage } from '../../../chaos/coverage.js';
 import { describeExercise, type ProgramExposure } from '../../../chaos/program-check.js';
-import {
-  formatCommand,
-  formatCount,
-  formatDuration,
-  formatNumber,
-  formatElapsedTime,
-  formatPercent,
-} from '../../../chaos/format.js';
+import { formatCommand, formatCount, formatNumber, formatElapsedTime, formatPercent } from '../../../chaos/format.js';
 import { formatHistory, type HistoryOperation } from '../../../sim/history/file.js';
 import { escapeControls } from '../../../base/escapes.js';
+import { formatDuration } from '../../../base/units.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { makeDirectory } from '../../terminal/directories.js';
 import { colorize } from '../../terminal/output.js';

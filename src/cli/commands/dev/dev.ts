@@ -27,7 +27,7 @@ import { startPeerProxies, type PeerProxies } from '../../../local/peer-proxies.
 import { onParentExit } from '../../terminal/parent-exit.js';
 import { Progress } from '../../terminal/progress.js';
 import { DevFaults } from './dev-faults.js';
-import { DevMonitor, formatSecondsSince, describeFaultTolerance } from './monitor.js';
+import { DevMonitor, formatTimeSince, describeFaultTolerance } from './monitor.js';
 import { roundTripOption } from '../round-trip-option.js';
 import { assessHealth, statusLines } from '../status.js';
 
@@ -196,7 +196,7 @@ class DevSession {
     writeControlFile(directory, { origin, session, pid: process.pid, endpoints });
     this.progress = new Progress(
       `starting ${formatCount(this.cluster.nodes.length, 'node')}`,
-      () => `(${formatSecondsSince(this.startedAtMs)}, waiting for a leader)`,
+      () => `(${formatTimeSince(this.startedAtMs)}, waiting for a leader)`,
     );
     await Promise.race([this.waitUntilReady(), this.stopRequested]);
     const stopListening = this.listenForKeyPresses();
@@ -242,7 +242,7 @@ class DevSession {
     this.isReady = true;
     const { length } = this.cluster.nodes;
     this.progress?.end();
-    const message = `ready after ${formatSecondsSince(this.startedAtMs)}: ${formatCount(length, 'node')}, leader ${leader}`;
+    const message = `ready after ${formatTimeSince(this.startedAtMs)}: ${formatCount(length, 'node')}, leader ${leader}`;
     await writeLine(colorize('green', message));
     await writeLine(describeFaultTolerance(length));
     for (const line of this.usageLines()) await writeLine(line);

@@ -1,6 +1,7 @@
 // Monitors the cluster of `kvorum dev`. Reports the leader after a node exits, when a restarted node has
 // caught up, and when the majority is lost.
 
+import { formatDuration } from '../../../base/units.js';
 import { KvorumError, type ClusterStatus, type KvorumClient } from '../../../client/index.js';
 import type { LocalCluster } from '../../../local/local-cluster.js';
 import { hasNodeName } from '../../../wire/node-id.js';
@@ -57,7 +58,7 @@ export class DevMonitor {
       if (this.isStopped) return;
       if (leader === undefined) this.report(this.describeLostQuorum());
       else if (leader === before) this.report(`${leader} is still the leader`);
-      else this.report(`${leader} is the leader after ${formatSecondsSince(startedAt)}`);
+      else this.report(`${leader} is the leader after ${formatTimeSince(startedAt)}`);
     } finally {
       this.isPolling = false;
     }
@@ -77,7 +78,7 @@ export class DevMonitor {
       });
       if (leader === undefined) continue;
       this.leader = leader;
-      this.report(`${nodeId} is ready again after ${formatSecondsSince(startedAt)}; ${leader} is the leader`);
+      this.report(`${nodeId} is ready again after ${formatTimeSince(startedAt)}; ${leader} is the leader`);
       return;
     }
   }
@@ -117,9 +118,9 @@ export class DevMonitor {
   }
 }
 
-/** Formats the time since a `performance.now()` value, such as `0.3 s`. */
-export function formatSecondsSince(startedAt: number): string {
-  return `${((performance.now() - startedAt) / 1_000).toFixed(1)} s`;
+/** Formats the time since a `performance.now()` value, such as `1.3 s`. */
+export function formatTimeSince(startedAt: number): string {
+  return formatDuration(performance.now() - startedAt);
 }
 
 /** Describes how many failures a cluster of this size tolerates. */

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
+import { formatDuration } from '../../../base/units.js';
 import { KvorumError, type Kvorum } from '../../../client/index.js';
 import { createKeyTree } from '../../../kit/overview/client-key-tree.js';
 import { discoverKit } from '../../../kit/overview/discovery.js';
@@ -78,7 +79,7 @@ function warnIfUnused(summary: KitSummary): void {
 function warnIfRetentionIsBehind({ prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary): void {
   if (retentionBehind === undefined) return;
   const { reason, advice } = explainRetentionBehind(prefix, retentionBehind);
-  const age = formatAge(retentionOverdueMs);
+  const age = formatDuration(retentionOverdueMs);
   printMessage(escapeControls(`warning: ${prefix} still has events that expired ${age} ago: ${reason}; ${advice}`));
 }
 
@@ -114,11 +115,6 @@ function formatTable(summaries: readonly KitSummary[]): string[] {
 function formatFigure(summary: KitSummary, figure: Figure): string {
   const value = summary[figure];
   if (value === undefined) return '-';
-  const text = figure.endsWith('AgeMs') ? formatAge(value) : String(value);
+  const text = figure.endsWith('AgeMs') ? formatDuration(value) : String(value);
   return summary.truncated.some((one) => one === figure) ? `${text}+` : text;
-}
-
-function formatAge(ms: number): string {
-  if (ms < 120_000) return `${Math.floor(ms / 1_000)} s`;
-  return ms < 7_200_000 ? `${Math.floor(ms / 60_000)} min` : `${Math.floor(ms / 3_600_000)} h`;
 }

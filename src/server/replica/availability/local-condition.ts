@@ -2,6 +2,7 @@
 // committed entries have waited to be applied.
 
 import type { Millis } from '../../../base/env.js';
+import { formatDuration } from '../../../base/units.js';
 import type { MemberCondition } from '../../../wire/peers/frames.js';
 import { FollowerLag } from '../follower-lag.js';
 import type { AvailabilityContext } from './context.js';
@@ -54,8 +55,8 @@ export class LocalCondition {
     // Any other call, such as a read for a backup, matters only while entries wait to be applied.
     const blockedApplyMs = Math.min(applyLagMs, storageCalls.oldest()?.forMs ?? 0);
     let fault = '';
-    if (logWriteMs > diskHungMs) fault = `a write to its log has taken ${formatSeconds(logWriteMs)}`;
-    else if (storeWriteMs > diskHungMs) fault = `a write to its store has taken ${formatSeconds(storeWriteMs)}`;
+    if (logWriteMs > diskHungMs) fault = `a write to its log has taken ${formatDuration(logWriteMs)}`;
+    else if (storeWriteMs > diskHungMs) fault = `a write to its store has taken ${formatDuration(storeWriteMs)}`;
     else if (applyLagMs > diskHungMs) fault = describeApplyLag(applyLagMs);
     const stallMs = Math.round(Math.max(logWriteMs, storeWriteMs, blockedApplyMs));
     // A stall is announced early, so that a leader whose disk is just as slow knows of it before it hands over.
@@ -64,9 +65,5 @@ export class LocalCondition {
 }
 
 export function describeApplyLag(lagMs: Millis): string {
-  return `it has not applied entries that were committed ${formatSeconds(lagMs)} ago`;
-}
-
-export function formatSeconds(durationMs: Millis): string {
-  return `${(durationMs / 1_000).toFixed(1)} s`;
+  return `it has not applied entries that were committed ${formatDuration(lagMs)} ago`;
 }

@@ -2,7 +2,7 @@
 // history. It wires together the parts of this directory, which README.md describes.
 
 import type { Millis, NodeId } from '../../../base/env.js';
-import { mebibyte } from '../../../base/settings.js';
+import { formatBytes } from '../../../base/units.js';
 import type { LogIndex } from '../../../raft/types.js';
 import type { ReplicaContext } from '../context.js';
 import type { GcObstacle } from '../store-writer.js';
@@ -94,7 +94,7 @@ export class Pacing {
   /** For the status. That writers are slowed down is no warning. */
   get warnings(): string[] {
     if (this.debtCause === undefined) return [];
-    const size = `${Math.ceil(this.debtBytes / mebibyte)} MiB`;
+    const size = formatBytes(this.debtBytes);
     return [`compacted history keeps growing, to ${size}, because ${explanationByDebtCause[this.debtCause]}`];
   }
 
