@@ -5,6 +5,7 @@ import { fromByteString, prefixEnd } from '../base/bytes.js';
 import { connect, KvorumError } from '../client/index.js';
 import type { KvorumClient, RangeSelection, TlsOptions, Watch, WatchBatch } from '../client/index.js';
 import { leaseTimes } from '../client/leases/lease-times.js';
+import { omitUndefined } from '../client/calls/undefined-fields.js';
 import { requestRecordsPrefix } from '../server/access/request-records.js';
 import { abortableSleep, type RunClock } from './clock.js';
 import { toTlsProvider } from './control.js';
@@ -196,8 +197,8 @@ function rangesWithout(prefixes: readonly string[]): RangeSelection[] {
   const ranges: RangeSelection[] = [];
   let start: Uint8Array | undefined;
   for (const prefix of [...prefixes].sort()) {
-    ranges.push({ start, end: prefix });
+    ranges.push(omitUndefined({ start, end: prefix }));
     start = fromByteString(prefixEnd(prefix) ?? prefix);
   }
-  return [...ranges, { start }];
+  return [...ranges, omitUndefined({ start })];
 }

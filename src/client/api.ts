@@ -32,6 +32,7 @@ import type {
   LiveOptions,
   LockOptions,
   PutOptions,
+  PutOrCreateOptions,
   PutResult,
   QueueOptions,
   RangeOptions,
@@ -85,7 +86,7 @@ export interface Keys {
    * await kv.put('config/mode', 'safe', { ifRevision: revision }); // compare-and-swap
    * ```
    */
-  put(key: BytesLike, value: BytesLike, options?: PutOptions): Promise<PutResult>;
+  put(key: BytesLike, value: BytesLike, options?: PutOptions | PutOrCreateOptions): Promise<PutResult>;
 
   /**
    * Reads a key of 1 to 4,096 bytes. Returns `undefined` if it does not exist. Linearizable by default.

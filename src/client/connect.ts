@@ -14,7 +14,7 @@ import {
 } from './calls/abort-signals.js';
 import * as check from './arguments.js';
 import { connectError } from './calls/call-errors.js';
-import { createCallbackCheck } from './calls/callbacks.js';
+import { checkArgumentCount } from './calls/extra-arguments.js';
 import { KvorumClient } from './client.js';
 import { ClientEngine } from './engine/engine.js';
 import type { ClientEnv, ClientNetwork } from './engine/env.js';
@@ -42,8 +42,6 @@ const leaderProbeRequest: EngineGet = {
   readFrom: 'leaderOnly',
 };
 
-const checkForCallback = createCallbackCheck('connect', 1);
-
 /**
  * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
@@ -64,7 +62,7 @@ const checkForCallback = createCallbackCheck('connect', 1);
  */
 export async function connect(options: ConnectOptions = check.noOptions): Promise<KvorumClient> {
   // eslint-disable-next-line prefer-rest-params -- A rest parameter would become a part of the public type.
-  checkForCallback(arguments);
+  checkArgumentCount('connect', 1, arguments);
   const given = withEnvironment(check.checkOptions(options, 'connect'), process.env);
   const { endpoints, isSecure } = check.checkEndpoints(given.endpoints, given.tls !== undefined);
   const timeoutMs = check.checkTimeout(given.timeoutMs, defaultCallTimeoutMs);

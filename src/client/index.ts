@@ -88,6 +88,7 @@ export type {
   LockOptions,
   NodeReport,
   PutOptions,
+  PutOrCreateOptions,
   PutResult,
   QueueOptions,
   RangeOptions,

@@ -18,7 +18,7 @@ export {
   checkTtl,
 } from './arguments.js';
 export { formatKey } from './calls/call-errors.js';
-export { warnOfCallbacks } from './calls/callbacks.js';
+export { rejectExtraArguments } from './calls/extra-arguments.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './keys/version-header.js';
@@ -38,7 +38,7 @@ export {
 } from './engine/streams.js';
 export { findTransactionLimitError } from './engine/transaction-limits.js';
 export { outcomeToJson, statusToJson } from './keys/json.js';
-export { nextKey, remainingRange } from './keys/key-order.js';
+export { nextKey, remainingRange, toRangeSelection } from './keys/key-order.js';
 export { deferRevokeUntil } from './leases/holders.js';
 export { platform } from './links/platform.js';
 export { CredentialSource, readCredentials, type PemInput, type TlsCredentials } from './links/tls-credentials.js';
@@ -55,4 +55,4 @@ export { parseRangeStep, toTransactionOperation, type StepKind } from './transac
 export { readClusterUsage, usageToJson } from './usage/cluster-usage.js';
 export { inspectionMethod } from './usage/inspection.js';
 export { WaitScope } from './calls/wait-scope.js';
-export { conditionOption } from './calls/undefined-conditions.js';
+export { omitUndefined } from './calls/undefined-fields.js';

@@ -1,7 +1,7 @@
 // The option and result types of client calls, and the list of valid option names for each call. Unknown
 // names are rejected, because a misspelled condition would make a write unconditional. Optional fields also
-// accept `undefined`, so that callers can pass their own optional values through. `arguments.ts` validates
-// names and bounds.
+// accept `undefined`, so that callers can pass their own optional values through, except those whose absence widens a
+// call: conditions, guards, bounds, prefixes and filters. `arguments.ts` validates names and bounds.
 
 import type { Revision } from '../kv/commands.js';
 import type { NodeStatus } from '../wire/clients/status.js';
@@ -152,7 +152,7 @@ export interface WriteOptions extends CallOptions {
    * Write only if this lock is still held; otherwise fail with GUARD_FAILED and change nothing. This fences
    * off a process that has lost the lock without noticing.
    */
-  readonly guard?: Guard | undefined;
+  readonly guard?: Guard;
 }
 
 /** Options of `increment`. */
@@ -209,17 +209,25 @@ export interface PutOptions extends WriteOptions {
   readonly keepLease?: boolean | undefined;
   /**
    * Compare-and-swap: write only if the key's `modRevision` equals this, or fail with CONFLICT. 0 means that
-   * the key must not exist, like `ifAbsent`. Default: no condition. An explicit `undefined` means that too, but warns once:
-   * for a key that may be missing, write `entry?.modRevision ?? 0`.
+   * the key must not exist, like `ifAbsent`. Default: no condition. `undefined` is refused: for a key that may be missing,
+   * write `entry?.modRevision ?? 0`.
    */
-  readonly ifRevision?: Revision | undefined;
+  readonly ifRevision?: Revision;
   /**
    * Write only if the key does not exist, or fail with CONFLICT. Cannot be combined with `ifRevision`.
    * Default false.
    */
-  readonly ifAbsent?: boolean | undefined;
+  readonly ifAbsent?: boolean;
   /** Return the replaced entry as `previous`. Costs one read after the write. Default false. */
   readonly previous?: boolean | undefined;
+}
+
+/** Options of a `put` whose `ifRevision` is `undefined` for a missing key, and whose `ifAbsent` is then true. */
+export interface PutOrCreateOptions extends Omit<PutOptions, 'ifRevision' | 'ifAbsent'> {
+  /** As in `PutOptions`. It may be `undefined` only if `ifAbsent` is true. */
+  readonly ifRevision: Revision | undefined;
+  /** As in `PutOptions`. It may be `undefined` only if `ifRevision` is not. */
+  readonly ifAbsent: boolean | undefined;
 }
 
 /** Options of `update`. */
@@ -231,7 +239,7 @@ export interface UpdateOptions extends WriteOptions {
 /** Options of `setTtl`. */
 export interface SetTtlOptions extends WriteOptions {
   /** Write only if the key's `modRevision` equals this, or fail with CONFLICT. At least 1; default: no condition. */
-  readonly ifRevision?: Revision | undefined;
+  readonly ifRevision?: Revision;
 }
 
 /** Options of `delete`. */
@@ -240,7 +248,7 @@ export interface DeleteOptions extends WriteOptions {
    * Delete only if the key's `modRevision` equals this, or fail with CONFLICT. For a single key only. At
    * least 1; default: no condition.
    */
-  readonly ifRevision?: Revision | undefined;
+  readonly ifRevision?: Revision;
   /**
    * Return the deleted entry as `previous`. Costs one read after the delete. For a single key only: read a
    * deleted range with `range({ …, revision: revision - 1 })`. Default false.
@@ -250,20 +258,20 @@ export interface DeleteOptions extends WriteOptions {
 
 /**
  * A key range: either `prefix`, or `start` (inclusive) and `end` (exclusive). With none of them, the whole
- * store.
+ * store. A field that is present must not be `undefined`.
  */
 export interface RangeSelection {
   /**
    * Selects the keys that start with this. At most 4,096 bytes. An empty prefix selects every key, and
    * `delete` rejects it. Cannot be combined with `start` or `end`.
    */
-  readonly prefix?: BytesLike | undefined;
+  readonly prefix?: BytesLike;
   /** The inclusive lower bound. At most 4,096 bytes. Default: no lower bound. */
-  readonly start?: BytesLike | undefined;
+  readonly start?: BytesLike;
   /**
    * The exclusive upper bound, which must sort after `start`. At most 4,096 bytes. Default: no upper bound.
    */
-  readonly end?: BytesLike | undefined;
+  readonly end?: BytesLike;
 }
 
 /** Options of `range`. */
@@ -411,9 +419,9 @@ export interface WatchPosition {
 /** The keys to watch: one key, one range or several ranges. With none of them, the whole store. */
 export interface WatchSelection extends RangeSelection {
   /** A single key of 1 to 4,096 bytes. */
-  readonly key?: BytesLike | undefined;
+  readonly key?: BytesLike;
   /** Up to 64 ranges. Cannot be combined with `key`, `prefix`, `start` or `end`. */
-  readonly ranges?: readonly RangeSelection[] | undefined;
+  readonly ranges?: readonly RangeSelection[];
 }
 
 /** Options of `backup`. */
@@ -448,7 +456,7 @@ export interface WatchOptions extends WatchSelection {
   /** Deliver empty values. Default false. */
   readonly keysOnly?: boolean | undefined;
   /** Deliver only puts or only deletes. Default: both. */
-  readonly filter?: 'puts' | 'deletes' | undefined;
+  readonly filter?: 'puts' | 'deletes';
   /**
    * If the watch's position has been compacted, deliver the current state and continue. With false, fail with
    * COMPACTED instead. Default true.

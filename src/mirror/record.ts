@@ -3,6 +3,7 @@
 // revision to a source revision.
 
 import { KvorumError, type RangeSelection } from '../client/index.js';
+import { omitUndefined } from '../client/calls/undefined-fields.js';
 import { tryDecodeUtf8, bytesToJson } from '../base/escapes.js';
 
 /** The key of the mirror record. It is an ordinary key, but it is never mirrored. */
@@ -47,7 +48,7 @@ export function decodeRange(range: EncodedRange): RangeSelection {
     const base64 = range[`${name}Base64`];
     return base64 === undefined ? range[name] : Buffer.from(base64, 'base64');
   };
-  return { prefix: bound('prefix'), start: bound('start'), end: bound('end') };
+  return omitUndefined({ prefix: bound('prefix'), start: bound('start'), end: bound('end') });
 }
 
 export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {

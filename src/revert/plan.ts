@@ -1,11 +1,12 @@
 // Finds the keys that a revert must consider. It walks the keys at both ends of the period side by side, so each key
 // appears once and the memory does not grow with their number.
 
-import { fromByteString, isSameBytes, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
+import { isSameBytes, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
 import { reservedSpan } from '../kv/access/model.js';
 import type { KeyRecord, KeySpan, Revision } from '../kv/commands.js';
 import type { Period, PlannedKey } from './decision.js';
 import { concurrentKeysMax, type RevertStore } from './store.js';
+import { toRangeSelection } from '../client/keys/key-order.js';
 
 interface KeyVersion {
   readonly key: ByteString;
@@ -103,7 +104,7 @@ async function* listKeys(
   { start, end }: KeySpan,
   revision: Revision,
 ): AsyncGenerator<KeyVersion, undefined> {
-  const bounds = { start: fromByteString(start), end: end === undefined ? undefined : fromByteString(end) };
+  const bounds = toRangeSelection({ start, end });
   for await (const { key, modRevision } of client.range({ ...bounds, revision, keysOnly: true, signal }))
     yield { key: toByteString(key), modRevision };
   return undefined;

@@ -82,9 +82,7 @@ test('a write whose response is lost is applied once', async () => {
   await pair.bring({ target: client });
   expect(lost).toBeGreaterThan(1);
   expect(await stateOf(target)).toEqual(await stateOf(source));
-  expect((await target.range({ prefix: 'k', end: undefined, limit: 5 }).all()).map(({ version }) => version)).toEqual([
-    1, 1, 1, 1, 1,
-  ]);
+  expect((await target.range({ prefix: 'k', limit: 5 }).all()).map(({ version }) => version)).toEqual([1, 1, 1, 1, 1]);
 });
 
 test('waits while a cluster has no majority', async () => {

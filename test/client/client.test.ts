@@ -249,14 +249,14 @@ describe('options', () => {
     expect(() => setup.client.range({ prefx: 'a' } as never)).toThrow(/^prefx is not an option of range/);
   });
 
-  test('known options that are undefined count as not given', async () => {
+  test('options that are undefined count as not given, unless that widens the call', async () => {
     const { client } = setup;
     const ofCall = { timeoutMs: undefined, signal: undefined };
     const nothing = { consistency: undefined, revision: undefined, minRevision: undefined, ...ofCall };
-    await setup.run(client.put('k', 'v', { ifRevision: undefined, ifAbsent: undefined, ...ofCall }));
+    await setup.run(client.put('k', 'v', { ttlMs: undefined, previous: undefined, ...ofCall }));
     await setup.run(client.put('k', 'v', undefined));
     expect(await setup.run(client.get('k', { readFrom: undefined, ...nothing }))).toBeDefined();
-    expect(await setup.run(client.count({ prefix: undefined, start: undefined, ...nothing }))).toBe(1);
+    expect(await setup.run(client.count(nothing))).toBe(1);
     const limits = { pingAfterMs: undefined } as never;
     const real = await connect({ endpoints: ['127.0.0.1:1'], lazy: true, limits, ...ofCall });
     await real.close();

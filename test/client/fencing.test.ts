@@ -78,7 +78,7 @@ test('a job that was lost is not done, whichever guard is given', () =>
     await queue.push('to Ada');
     const lost = await queue.take();
     await kv.revokeLease(lost.lease);
-    for (const guard of [lock, undefined]) expect(await errorOf(lost.done({ guard }))).toMatchObject(refused);
+    for (const options of [{ guard: lock }, {}]) expect(await errorOf(lost.done(options))).toMatchObject(refused);
     await (await kv.queue('mail').take()).done({ guard: lock });
     expect(await kv.count({ prefix: 'mail/' })).toBe(0);
   }));

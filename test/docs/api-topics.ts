@@ -19,7 +19,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic(
       'Put and get',
       'Keys Entry',
-      /^(Put|Get|Update|Delete|Range|Count|Read|Write)(Options|Result|Selection)$|^(BytesLike|EntryRange|UpdateFunction|ConsistencyLevel|keyAfter|prefixEnd|makeEntry)$/,
+      /^(Put|PutOrCreate|Get|Update|Delete|Range|Count|Read|Write)(Options|Result|Selection)$|^(BytesLike|EntryRange|UpdateFunction|ConsistencyLevel|keyAfter|prefixEnd|makeEntry)$/,
     ),
     topic(
       'Connect to a cluster',

@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
-import { conditionOption } from '../../client/calls/undefined-conditions.js';
+import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
@@ -76,14 +76,7 @@ function addPutCommand(program: Command): void {
       const bytes = value === '-' ? await readStdin() : value;
       const { ifRevision, ifAbsent, lease, ttl: ttlMs, guard, timeout: timeoutMs } = flags;
       const { revision } = await withClient(flags, (client) =>
-        client.put(key, bytes, {
-          ...conditionOption('ifRevision', ifRevision),
-          ifAbsent,
-          lease,
-          ttlMs,
-          guard,
-          timeoutMs,
-        }),
+        client.put(key, bytes, omitUndefined({ ifRevision, ifAbsent, lease, ttlMs, guard, timeoutMs })),
       );
       if (flags.json) await writeJson({ revision });
       else await writeLine(`revision ${revision}`);
@@ -127,7 +120,7 @@ function addDeleteCommand(program: Command): void {
       }
       const target = key ?? range ?? {};
       const { deleted, revision } = await withClient(flags, (client) =>
-        client.delete(target, { guard: flags.guard, timeoutMs: flags.timeout }),
+        client.delete(target, omitUndefined({ guard: flags.guard, timeoutMs: flags.timeout })),
       );
       if (flags.json) await writeJson({ deleted, revision });
       else await writeLine(`deleted ${deleted}, revision ${revision}`);
@@ -206,7 +199,7 @@ export function rangeFromFlags(flags: RangeFlags): RangeSelection | undefined {
     return { prefix };
   }
   if (start === undefined && end === undefined) return undefined;
-  return { start, end };
+  return omitUndefined({ start, end });
 }
 
 function readOptionsFromFlags(flags: ReadFlags): {

@@ -3,7 +3,7 @@
 import { Option, type Command } from 'commander';
 import { escapeKey, parseKey } from '../../base/escapes.js';
 import { formatDuration } from '../../base/units.js';
-import { conditionOption } from '../../client/calls/undefined-conditions.js';
+import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import {
@@ -57,7 +57,7 @@ async function printTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
 
 async function changeTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
   const { set: ttlMs = null, ifRevision, guard, timeout: timeoutMs } = flags;
-  const options = { ...conditionOption('ifRevision', ifRevision), guard, timeoutMs };
+  const options = omitUndefined({ ifRevision, guard, timeoutMs });
   const result = await withClient(flags, (client) => client.setTtl(key, ttlMs, options));
   if (result === undefined) return failForMissingKey(key, flags);
   if (flags.json) await writeJson(result);

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
 import type { TransactionOutcome } from '../../client/index.js';
 import { outcomeToJson } from '../../client/keys/json.js';
+import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
 import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
@@ -22,7 +23,7 @@ export function addTransactionCommand(program: Command): void {
       const { parseTransaction } = await import('../terminal/transaction-file.js');
       const transaction = parseTransaction(bytes, file === '-' ? 'stdin' : file);
       const result = await withClient(flags, (client) =>
-        client.txn(transaction, { guard: flags.guard, timeoutMs: flags.timeout }),
+        client.txn(transaction, omitUndefined({ guard: flags.guard, timeoutMs: flags.timeout })),
       );
       // Same exit code as a failed conditional put, so that a script continues only after success.
       if (!result.succeeded) process.exitCode = exitCodes.conflict;

@@ -12,6 +12,7 @@ import {
   type RangeSelection,
   type WatchEvent,
 } from '../../client/index.js';
+import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { tryAdvisoryRead } from '../advisory-read.js';
 
 /** Every part but the last has more keys than this, even with the longest keys. */
@@ -47,7 +48,8 @@ export async function findPartialUndoWarning(
 
 async function hasOtherPart(scan: Scan, revision: number, range: RangeSelection | undefined): Promise<boolean> {
   const { kv, signal } = scan;
-  const bounds = range?.prefix === undefined ? { ...range } : { start: range.prefix, end: prefixEnd(range.prefix) };
+  const bounds =
+    range?.prefix === undefined ? { ...range } : omitUndefined({ start: range.prefix, end: prefixEnd(range.prefix) });
   const keys: Uint8Array[] = [];
   for await (const { kind, key } of readChanges(scan, bounds, revision - 1, revision)) {
     if (kind === 'put') return false;
@@ -98,7 +100,7 @@ async function* readChanges(
   from: number,
   to: number,
 ): AsyncGenerator<WatchEvent, void> {
-  const options = { ...selection, signal };
+  const options = omitUndefined({ ...selection, signal });
   for (let page = await kv.changesSince(from, options); ; page = await kv.changesSince(page.position, options)) {
     for (const event of page.events) {
       if (event.revision > to) return;

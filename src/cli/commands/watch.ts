@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander';
 import type { KvorumClient, Watch, WatchOptions } from '../../client/index.js';
+import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { Supervisor } from '../../local/children/supervisor.js';
 import { toJsonLine, parseKey } from '../../base/escapes.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -52,7 +53,7 @@ function watchOptionsFromFlags(key: Uint8Array | undefined, flags: WatchFlags): 
   }
   if (current && from !== undefined) throw new UsageError('--current cannot be used with --from');
   if (exec?.trim() === '') throw new UsageError('--exec needs a command');
-  return { key, ...range, startRevision: from, current, previous };
+  return omitUndefined({ key, ...range, startRevision: from, current, previous });
 }
 
 async function followWatch(client: KvorumClient, options: WatchOptions, flags: WatchFlags): Promise<void> {

@@ -13,13 +13,12 @@ import type { AccessPage } from '../../wire/clients/responses.js';
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import * as check from '../arguments.js';
 import { withCallContext } from '../calls/call-errors.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientClock } from '../runtime/clock-types.js';
 import type { EngineRead, EngineRequest, EngineResponses, RequestKind } from '../engine/requests.js';
 import type { Requester } from '../history/calls.js';
 import type { CallOptions } from '../options.js';
 import { readFieldsAtRevision } from '../keys/read-requests.js';
-import { warnOfUndefinedCondition } from '../calls/undefined-conditions.js';
 import { timeLeftMs } from '../calls/wait-scope.js';
 import * as given from './arguments.js';
 import { diffDefinitions, parseDefinitions } from './difference.js';
@@ -252,8 +251,6 @@ export class AccessClient implements Access {
   #beginChange(name: string, options: AccessChangeOptions | undefined): AccessCall {
     const call = this.#beginCall(name, options, ['ifVersion']);
     if (call.options.ifVersion !== undefined) given.checkInteger(call.options.ifVersion, 'ifVersion', 0);
-    const advice = 'pass the version of access.table(), and add "?? 0" if the table may never have been changed';
-    warnOfUndefinedCondition(call.name, 'ifVersion', options ?? {}, call.options, advice);
     return call;
   }
 
@@ -327,7 +324,27 @@ export class AccessClient implements Access {
   }
 }
 
-warnOfCallbacks(AccessClient.prototype);
+rejectExtraArguments(AccessClient.prototype, {
+  enable: 1,
+  disable: 1,
+  putUser: 2,
+  removeUser: 2,
+  setPassword: 3,
+  users: 1,
+  putRole: 2,
+  removeRole: 2,
+  roles: 1,
+  createToken: 2,
+  revokeToken: 2,
+  tokens: 1,
+  login: 3,
+  logout: 2,
+  explain: 2,
+  whoami: 1,
+  unknownCallers: 1,
+  table: 1,
+  replace: 2,
+});
 
 function toPublicRole({ name, grants, verbs }: Role): AccessRole {
   return { name, grants: grants.map(given.toPublicGrant), verbs };

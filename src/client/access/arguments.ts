@@ -2,6 +2,7 @@
 // fields are rejected, because a misspelled field must not widen a grant. No message repeats a secret.
 
 import { fromByteString, toBytes, type ByteString } from '../../base/bytes.js';
+import type { KvorumError } from '../../base/errors.js';
 import {
   accessLimits,
   userLimitNames,
@@ -13,6 +14,7 @@ import {
 } from '../../kv/access/model.js';
 import { checkAccessName, checkRole, checkUser } from '../../kv/access/validation.js';
 import * as check from '../arguments.js';
+import { rejectUndefinedInAccess } from '../calls/undefined-fields.js';
 import type { BytesLike } from '../options.js';
 import type { AccessGrant, AccessRoleDefinition, AccessUserDefinition } from './types.js';
 
@@ -27,11 +29,11 @@ export function checkObject<Fields extends object>(given: Fields, known: readonl
       `${what} must be an object, not ${given === null ? 'null' : `a value of type ${typeof given}`}`,
     );
   }
-  return check.checkFields(given, known, what, (name) =>
+  const unknownFieldError = (name: string): KvorumError =>
     check.invalidArgumentError(
       `${what} has the unknown field ${JSON.stringify(name)}; its fields are ${known.join(', ')}`,
-    ),
-  );
+    );
+  return check.checkFields(given, known, what, unknownFieldError, rejectUndefinedInAccess);
 }
 
 export function checkName(name: unknown, what: 'user' | 'role'): string {

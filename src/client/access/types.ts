@@ -16,13 +16,13 @@ export type AccessVerb =
  */
 export interface AccessGrant {
   /** One key. */
-  readonly key?: BytesLike | undefined;
+  readonly key?: BytesLike;
   /** All keys that start with this. */
-  readonly prefix?: BytesLike | undefined;
+  readonly prefix?: BytesLike;
   /** The first key of a range. */
-  readonly start?: BytesLike | undefined;
+  readonly start?: BytesLike;
   /** The exclusive end of a range. Without it, the range extends to the last key. */
-  readonly end?: BytesLike | undefined;
+  readonly end?: BytesLike;
   /** Allows gets, ranges, counts, watches and history. Default false. */
   readonly read?: boolean | undefined;
   /** Allows puts and deletes. Conditions, compares, `increment` and `append` also need `read`. Default false. */
@@ -110,7 +110,7 @@ export interface AccessDefinitions {
 /** Options of a change to users or roles. */
 export interface AccessChangeOptions extends CallOptions {
   /** Fails with CONFLICT, and changes nothing, unless the table has this version. */
-  readonly ifVersion?: number | undefined;
+  readonly ifVersion?: number;
 }
 
 /** Options of `createToken`. */
@@ -124,7 +124,7 @@ export interface CreateTokenOptions extends CallOptions {
 /** Options of `tokens`. */
 export interface ListTokensOptions extends CallOptions {
   /** Lists only this user's tokens. */
-  readonly user?: string | undefined;
+  readonly user?: string;
 }
 
 /** A new token. This is the only time that its text is available. */
@@ -152,7 +152,7 @@ export interface AccessToken extends Omit<NewToken, 'token'> {
 /** The question that `explain` answers. For `read` and `write`, it names keys as a grant does. */
 export interface AccessQuestion extends Pick<AccessGrant, 'key' | 'prefix' | 'start' | 'end'> {
   /** Default: the caller. Naming a user needs the role `root`. */
-  readonly user?: string | undefined;
+  readonly user?: string;
   /** The right in question. */
   readonly right: 'read' | 'write' | AccessVerb;
 }

@@ -4,7 +4,7 @@
 import { BackupVerifier } from '../../backup/verifier.js';
 import type { BackupHeader } from '../../backup/header.js';
 import { KvorumError } from '../../base/errors.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import { defineInspectFields } from '../calls/printable.js';
 import { doneResult } from '../watch/pending-reads.js';
 import type { Backup } from './types.js';
@@ -80,4 +80,4 @@ export class VerifiedBackup implements Backup {
   }
 }
 
-warnOfCallbacks(VerifiedBackup.prototype, ['close']);
+rejectExtraArguments(VerifiedBackup.prototype, {}, { close: 0 });

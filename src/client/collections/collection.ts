@@ -2,13 +2,13 @@
 // and decodes values. The client handles errors and retries. A collection must never touch a key outside its
 // prefix.
 
-import { fromByteString, prefixEnd, toBytes, type ByteString } from '../../base/bytes.js';
+import { prefixEnd, toBytes, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
 import * as check from '../arguments.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments, checkArgumentCount } from '../calls/extra-arguments.js';
 import { storeLimits } from '../engine/limits.js';
 import type { Entry } from '../entry.js';
-import type { KeyRange } from '../keys/key-order.js';
+import { toRangeSelection, type KeyRange } from '../keys/key-order.js';
 import type { Kvorum } from '../api.js';
 import type {
   CallOptions,
@@ -18,6 +18,7 @@ import type {
   KeyTtl,
   LiveOptions,
   PutOptions,
+  PutOrCreateOptions,
   PutResult,
   RangeOptions,
   RangeSelection,
@@ -25,6 +26,7 @@ import type {
   SetTtlOptions,
   UpdateOptions,
   WatchOptions,
+  WatchSelection,
 } from '../options.js';
 import { parseRangeStep } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
@@ -49,6 +51,7 @@ import type {
   WithIds,
   WithPrevious,
 } from './types.js';
+import { omitUndefined } from '../calls/undefined-fields.js';
 
 export class CollectionClient<Value, Input> implements Collection<Value, Input> {
   readonly prefix: string;
@@ -68,7 +71,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 
   /** Not `async`: an extra promise would be a third of this method's cost. */
-  put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>> {
+  put(id: string, value: Input, options?: PutOptions | PutOrCreateOptions): Promise<WithPrevious<PutResult, Value>> {
     try {
       const key = this.#idToKey(id);
       rejectLockKey(key, options?.lease);
@@ -131,7 +134,9 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       return this.#withPrevious(await this.#client.delete(keys, options));
     }
     const { timeoutMs, signal, guard } = given;
-    return this.#withPrevious(await deleteWithoutLocks(this.#client, keys, { timeoutMs, signal, guard }));
+    return this.#withPrevious(
+      await deleteWithoutLocks(this.#client, keys, omitUndefined({ timeoutMs, signal, guard })),
+    );
   }
 
   range(options: WithIds<RangeOptions> = check.noOptions): CollectionRange<Value> {
@@ -139,19 +144,20 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     const { after, keysOnly } = given;
     const keys = {
       ...this.#idsToSpan(check.checkRange(given)),
-      prefix: undefined,
       after: after === undefined ? undefined : this.#idToKey(after, 'after'),
     };
-    return new TypedRange(new RangeWithoutLocks(this.#client, { ...given, ...keys }), this.#entryConverter(keysOnly));
+    const range = new RangeWithoutLocks(this.#client, { ...withoutSelection(given), ...keys });
+    return new TypedRange(range, this.#entryConverter(keysOnly));
   }
 
   async count(options: WithIds<CountOptions> = check.noOptions): Promise<number> {
     const given = check.checkOptions<CountOptions>(options, 'count');
-    const keys = { ...this.#idsToSpan(check.checkRange(given)), prefix: undefined, keysOnly: true };
+    const keys = { ...this.#idsToSpan(check.checkRange(given)), keysOnly: true };
     let count = 0;
     // Count in the client, because the server's count would include the keys of locks below this prefix (see
     // `lock-keys.ts`).
-    for await (const stored of this.#client.range({ ...given, ...keys })) if (!isLockKey(stored)) count++;
+    for await (const stored of this.#client.range({ ...withoutSelection(given), ...keys }))
+      if (!isLockKey(stored)) count++;
     return count;
   }
 
@@ -159,13 +165,13 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     const given = check.checkOptions<WatchOptions>(options, 'watch');
     const withPrevious = check.checkBooleanOption(given.previous, 'previous');
     // Only the previous entry shows whether a deleted key was a lock key.
-    const watch = this.#client.watch({ ...given, ...this.#toWatchSelection(given), previous: true });
+    const watch = this.#client.watch({ ...withoutSelection(given), ...this.#toWatchSelection(given), previous: true });
     return new TypedWatch(watch, this.prefix, this.#entryConverter(given.keysOnly), withPrevious);
   }
 
   async live(options: WithIds<LiveOptions> = check.noOptions): Promise<CollectionView<Value>> {
     const given = check.checkOptions<LiveOptions>(options, 'live');
-    const view = await this.#client.live({ ...given, ...this.#toWatchSelection(given) });
+    const view = await this.#client.live({ ...withoutSelection(given), ...this.#toWatchSelection(given) });
     (view as OpenLiveView).exclude(isLockKey);
     return new TypedView(view, this.prefix, (id) => this.#idToKey(id), this.#entryConverter(false));
   }
@@ -191,8 +197,9 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         rejectPendingUpdate(scope, 'put', key);
         scope.put(key, this.#format.encode('put', key, value), options, ...extra);
       },
-      update: (id, fn, options) =>
+      update: (id, fn, options, ...extra) =>
         writeInOrder(scope, this.prefix, async () => {
+          checkArgumentCount('update', 3, [id, fn, options, ...extra]);
           const key = this.#idToKey(id);
           return prepareUpdate<Value, Input>(scope, {
             key,
@@ -271,26 +278,33 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   }
 
   /** Converts a range of ids to a range of keys. */
-  #idsToSpan({ start, end }: KeyRange): { start: Uint8Array; end: Uint8Array | undefined } {
+  #idsToSpan({ start, end }: KeyRange): { start: Uint8Array; end?: Uint8Array } {
     const prefix = this.#prefixBytes;
     const keyEnd = end === undefined ? prefixEnd(prefix) : prefix + end;
-    return {
-      start: fromByteString(prefix + start),
-      end: keyEnd === undefined ? undefined : fromByteString(keyEnd),
-    };
+    return toRangeSelection({ start: prefix + start, end: keyEnd });
   }
 
   /** Converts the ids that a watch selects to keys. */
-  #toWatchSelection(given: LiveOptions): Pick<LiveOptions, 'key' | 'ranges' | keyof RangeSelection> {
+  #toWatchSelection(given: LiveOptions): WatchSelection {
     const ranges = parseRanges(given).map((span) => this.#idsToSpan(span));
     // Pass a single key as a key: for a key of maximum length, the end of its range would exceed the size
     // limit.
-    if (given.key !== undefined) return { key: ranges[0]?.start };
-    return { ranges, key: undefined, prefix: undefined, start: undefined, end: undefined };
+    const key = given.key === undefined ? undefined : ranges[0]?.start;
+    return key === undefined ? { ranges } : { key };
   }
 }
 
-warnOfCallbacks(CollectionClient.prototype, ['range', 'watch', 'in', 'indexed', 'entryOf']);
+rejectExtraArguments(
+  CollectionClient.prototype,
+  { put: 3, get: 2, update: 3, getTtl: 2, setTtl: 3, delete: 2, count: 1, live: 1 },
+  { range: 1, watch: 1, in: 1, indexed: 2, entryOf: 1 },
+);
+
+/** Removes the ids that `options` selects, so that keys can replace them. */
+function withoutSelection<Options extends WatchSelection>(options: Options): Omit<Options, keyof WatchSelection> {
+  const { key: _key, ranges: _ranges, prefix: _prefix, start: _start, end: _end, ...rest } = options;
+  return rest;
+}
 
 const alphanumericEndPattern = /[\p{L}\p{N}]$/u;
 

@@ -2,7 +2,7 @@
 // decoded values.
 
 import type { Revision } from '../../kv/commands.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { Entry } from '../entry.js';
 import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
@@ -47,7 +47,7 @@ export class TypedRange<Value> implements CollectionRange<Value> {
   }
 }
 
-warnOfCallbacks(TypedRange.prototype);
+rejectExtraArguments(TypedRange.prototype, { all: 0 });
 
 /**
  * Yields each batch with typed events, omitting those of lock keys. Closing it closes the underlying
@@ -121,8 +121,6 @@ class TypedBatches<
   }
 }
 
-warnOfCallbacks(TypedBatches.prototype);
-
 export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implements CollectionWatch<Value> {
   readonly #watch: Watch;
 
@@ -156,7 +154,7 @@ export class TypedWatch<Value> extends TypedBatches<WatchBatch, Value> implement
   }
 }
 
-warnOfCallbacks(TypedWatch.prototype, ['close']);
+rejectExtraArguments(TypedWatch.prototype, {}, { close: 0 });
 
 export class TypedView<Value> implements CollectionView<Value> {
   readonly #view: LiveView;
@@ -229,4 +227,4 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 }
 
-warnOfCallbacks(TypedView.prototype, ['get', 'has', 'changes', 'close']);
+rejectExtraArguments(TypedView.prototype, { reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });

@@ -11,6 +11,7 @@ import type {
   KeyTtl,
   LiveOptions,
   PutOptions,
+  PutOrCreateOptions,
   PutResult,
   RangeOptions,
   RangeSelection,
@@ -39,11 +40,13 @@ import type {
  * collection.
  */
 export type WithIds<Options> = {
-  readonly [Name in keyof Options]: Name extends 'key' | 'prefix' | 'start' | 'end' | 'after'
-    ? string | undefined
-    : Name extends 'ranges'
-      ? readonly WithIds<RangeSelection>[] | undefined
-      : Options[Name];
+  readonly [Name in keyof Options]: Name extends 'key' | 'prefix' | 'start' | 'end'
+    ? string
+    : Name extends 'after'
+      ? string | undefined
+      : Name extends 'ranges'
+        ? readonly WithIds<RangeSelection>[]
+        : Options[Name];
 };
 
 /** The result of a write, with `previous` as a collection entry. */
@@ -69,7 +72,7 @@ export interface Collection<Value, Input = Value> {
    * await users.put('ada', { name: 'Ada', age: 36 }, { ifAbsent: true });
    * ```
    */
-  put(id: string, value: Input, options?: PutOptions): Promise<WithPrevious<PutResult, Value>>;
+  put(id: string, value: Input, options?: PutOptions | PutOrCreateOptions): Promise<WithPrevious<PutResult, Value>>;
   /**
    * Reads an entry, or `undefined` if it does not exist. Fails with INVALID_VALUE if the stored value is
    * invalid.

@@ -45,7 +45,7 @@ export function createHistoryCalls(requester: Requester, options: WriteOptions):
     },
     get: (key, revision) => send<'get'>(buildGetAtRevision(key, revision)),
     ttlLeases: (leases) => requester.readTtlLeases(leases, within()),
-    commit: (operation) => requester.commit(operation, { ...within(), guard: options.guard }),
+    commit: (operation) => requester.commit(operation, { ...options, ...within() }),
   };
 }
 

@@ -1,7 +1,7 @@
 // Computes the successor of a key or prefix. Keys have a maximum length, so the successor is not always the
 // key plus a zero byte: for a key of maximum length it is the first key that does not have it as a prefix.
 
-import { toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../../base/bytes.js';
+import { fromByteString, toUnpooledBytes, prefixEnd as endOfPrefix, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { checkRangeBound, checkKey } from '../arguments.js';
 import { storeLimits } from '../engine/limits.js';
@@ -31,7 +31,7 @@ export function remainingRange({ start, end }: KeyRange, key: ByteString, revers
 
 /**
  * Returns the exclusive end of the range of keys that start with `prefix` (up to 4,096 bytes). Returns
- * `undefined`, which as an `end` means no upper bound, if `prefix` is empty or consists only of 0xFF bytes.
+ * `undefined` if `prefix` is empty or consists only of 0xFF bytes. That range has no upper bound, so omit its `end`.
  * Throws INVALID_ARGUMENT or TOO_LARGE.
  *
  * @example
@@ -41,6 +41,9 @@ export function remainingRange({ start, end }: KeyRange, key: ByteString, revers
  * const fromM = await kv.range({ start: 'users/m', end: prefixEnd('users/') }).all();
  * ```
  */
+export function prefixEnd<Prefix extends BytesLike>(
+  prefix: Prefix,
+): Prefix extends string ? ('' extends Prefix ? Uint8Array | undefined : Uint8Array) : Uint8Array | undefined;
 export function prefixEnd(prefix: BytesLike): Uint8Array | undefined {
   const end = endOfPrefix(checkRangeBound(prefix, 'prefix'));
   return end === undefined ? undefined : toUnpooledBytes(end);
@@ -62,4 +65,10 @@ export function keyAfter(key: BytesLike): Uint8Array {
   const next = nextKey(checkKey(key));
   if (next !== undefined) return toUnpooledBytes(next);
   throw new KvorumError('INVALID_ARGUMENT', 'key is the largest possible key: no key comes after it');
+}
+
+/** The range as calls take it. It has no `end` if it reaches the end of the store. */
+export function toRangeSelection({ start, end }: KeyRange): { start: Uint8Array; end?: Uint8Array } {
+  const from = fromByteString(start);
+  return end === undefined ? { start: from } : { start: from, end: fromByteString(end) };
 }

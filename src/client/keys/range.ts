@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { RangeResponse } from '../../wire/clients/responses.js';
 import { isAborted, abortReason } from '../calls/abort-signals.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import { Entry } from '../entry.js';
 import type { Revision } from '../../kv/commands.js';
 import type { EngineRange } from '../engine/requests.js';
@@ -94,4 +94,4 @@ export class PagedRange implements EntryRange {
   }
 }
 
-warnOfCallbacks(PagedRange.prototype);
+rejectExtraArguments(PagedRange.prototype, { all: 0 });

@@ -8,7 +8,7 @@ import type { GrantLeaseOperation, LeaseId, RevokeLeaseOperation } from '../../k
 import type { LeaseKeysResponse, LeasesResponse, WriteResponse } from '../../wire/clients/responses.js';
 import { timeoutMsMax, wireLimits } from '../../wire/limits.js';
 import { isAborted, cancelOnAbort, stopListening } from '../calls/abort-signals.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine, RequestSubmitter } from '../engine/engine.js';
 import type { ClockReading } from '../engine/liveness.js';
 import type { CallOptions, Guard, LeaseState, WriteOptions } from '../options.js';
@@ -165,7 +165,7 @@ export class Leases {
       await lease[Symbol.asyncDispose]();
       throw error;
     }
-    const retryOptions = { timeoutMs: Math.min(ttlMs, timeoutMsMax), guard: options.guard };
+    const retryOptions = { ...options, timeoutMs: Math.min(ttlMs, timeoutMsMax), signal: undefined };
     return new RenewedRegistration(this.#engine, register, lease, () => this.grant(ttlMs, retryOptions));
   }
 
@@ -355,4 +355,4 @@ class RenewedRegistration implements Registration {
   }
 }
 
-warnOfCallbacks(RenewedRegistration.prototype);
+rejectExtraArguments(RenewedRegistration.prototype, { close: 0 });

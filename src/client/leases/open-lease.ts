@@ -3,7 +3,8 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { checkOptions } from '../arguments.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
 import type { Timer } from '../engine/timer-queue.js';
@@ -111,11 +112,12 @@ export class OpenLease implements Lease, RenewableLease {
     return this.#endError;
   }
 
-  keys(options: CallOptions = {}): Promise<readonly string[]> {
-    return this.#calls.listKeys(this.id, options);
+  async keys(options: CallOptions = {}): Promise<readonly string[]> {
+    return this.#calls.listKeys(this.id, checkOptions(options, 'leaseKeys'));
   }
 
-  async revoke(options: WriteOptions = {}): Promise<void> {
+  async revoke(given: WriteOptions = {}): Promise<void> {
+    const options = checkOptions(given, 'revokeLease');
     const revoked = new KvorumError('LEASE_NOT_FOUND', `lease ${this.id} was revoked`);
     // Without a guard, close the lease first, so that work under it stops before its keys are deleted. With a
     // guard, wait for the response: closing stops the renewals, so the lease would expire even if the guard
@@ -207,4 +209,4 @@ export class OpenLease implements Lease, RenewableLease {
   }
 }
 
-warnOfCallbacks(OpenLease.prototype, [], ['keys', 'revoke']);
+rejectExtraArguments(OpenLease.prototype, { keys: 1, revoke: 1 });

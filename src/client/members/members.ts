@@ -1,7 +1,7 @@
 // Implements `kv.members`: lists and changes members through the leader. Every request is idempotent, because
 // a new leader reports success for a change that has already been made.
 
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { EngineResponses, EngineChangeMember, EngineJoin } from '../engine/requests.js';
 import * as check from '../arguments.js';
 import type { CallOptions } from '../options.js';
@@ -88,7 +88,7 @@ export class MembersClient implements Members {
   }
 }
 
-warnOfCallbacks(MembersClient.prototype);
+rejectExtraArguments(MembersClient.prototype, { list: 1, promote: 2, remove: 2, replace: 3, move: 3, transfer: 2 });
 
 function toClusterMembers({ members }: EngineResponses['members']): ClusterMember[] {
   return members.map(({ nodeId: id, ...rest }) => ({ id, ...rest }));

@@ -3,8 +3,9 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
+import { checkOptions, noOptions } from '../arguments.js';
 import { cancelOnAbort, stopListening } from '../calls/abort-signals.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import type { CallOptions, LeaseState } from '../options.js';
@@ -78,13 +79,13 @@ export class OpenLock implements Lock {
     return this.#controller.signal;
   }
 
-  async release(options: CallOptions = {}): Promise<void> {
+  async release(given: CallOptions = noOptions): Promise<void> {
+    const options = checkOptions(given, 'release');
     const isFirst = this.#releasePromise === undefined;
     // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
     // reason.
     if (this.isHeld) this.#finish(releasedSentinel);
-    const time = { timeoutMs: options.timeoutMs, signal: options.signal };
-    this.#releasePromise ??= this.#deleteKey(time);
+    this.#releasePromise ??= this.#deleteKey(options);
     if (isFirst) this.#releasePromise.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
     const scope = new WaitScope();
     const { timeoutMs = defaultReleaseTimeoutMs, signal } = options;
@@ -159,7 +160,7 @@ export class OpenLock implements Lock {
   }
 }
 
-warnOfCallbacks(OpenLock.prototype);
+rejectExtraArguments(OpenLock.prototype, { release: 1 });
 
 function releasePendingError(code: 'ABORTED' | 'TIMEOUT', message: string, cause?: unknown): KvorumError {
   return new KvorumError(code, `${message}; the release continues in the background`, {

@@ -10,20 +10,20 @@ export type Wanted<T> = T | { readonly '=': T } | { readonly '!=': T } | { reado
 /** The conditions of a compare. All that are set must hold. */
 export interface CompareFields {
   /** Whether the key must exist (true) or must not exist (false). */
-  readonly exists?: boolean | undefined;
+  readonly exists?: boolean;
   /** Compared byte by byte. Always false for a missing key, whatever the operator. */
-  readonly value?: Wanted<BytesLike> | undefined;
+  readonly value?: Wanted<BytesLike>;
   /** This field and the next three are 0 for a missing key. */
-  readonly version?: Wanted<number> | undefined;
-  readonly createRevision?: Wanted<Revision> | undefined;
-  readonly modRevision?: Wanted<Revision> | undefined;
-  readonly leaseId?: Wanted<number> | undefined;
+  readonly version?: Wanted<number>;
+  readonly createRevision?: Wanted<Revision>;
+  readonly modRevision?: Wanted<Revision>;
+  readonly leaseId?: Wanted<number>;
 }
 
 /** A condition on one key or on every key in a range. An empty range is treated like a missing key. */
 export interface CompareOptions extends CompareFields, RangeSelection {
   /** 1 to 4,096 bytes. Cannot be combined with a range. */
-  readonly key?: BytesLike | undefined;
+  readonly key?: BytesLike;
 }
 
 /** The lease or TTL of a put within a transaction. */
@@ -137,7 +137,7 @@ export type Step = WriteStep | GetStep | RangeStep | TransactionStep;
 /** The argument of `txn`: compares, and the steps to run if they hold or fail. */
 export interface Transaction {
   /** The conditions, all evaluated against the state before the transaction. Default: none. */
-  readonly compare?: readonly CompareOptions[] | undefined;
+  readonly compare?: readonly CompareOptions[];
   /** The steps to run, in order, if all compares hold. */
   readonly success?: readonly Step[] | undefined;
   /** The steps to run otherwise. */

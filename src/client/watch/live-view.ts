@@ -8,7 +8,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
 import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTimeout } from '../arguments.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
 import { platform } from '../links/platform.js';
@@ -227,7 +227,7 @@ export class OpenLiveView implements LiveView {
   }
 }
 
-warnOfCallbacks(OpenLiveView.prototype, ['get', 'has', 'changes', 'close'], ['reached']);
+rejectExtraArguments(OpenLiveView.prototype, { reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });
 
 /**
  * The changes of a view for one reader. For a slow reader it stores only the last entry seen of each changed

@@ -4,7 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/abort-signals.js';
-import { warnOfCallbacks } from '../calls/callbacks.js';
+import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
@@ -169,7 +169,7 @@ export class OpenWatch implements Watch {
   }
 }
 
-warnOfCallbacks(OpenWatch.prototype, ['close']);
+rejectExtraArguments(OpenWatch.prototype, {}, { close: 0 });
 
 function abortedError(cause: unknown): KvorumError {
   return new KvorumError('ABORTED', 'the watch was aborted', { cause });

@@ -125,7 +125,7 @@ function withIdempotencyRecordPut(
       failure: [store({ succeeded: true, deleted: 0 })],
     },
   });
-  const { compare, success = [], failure = [] } = transaction;
+  const { compare = [], success = [], failure = [] } = transaction;
   return {
     compare,
     success: [...success, deletedKey === undefined ? store({ succeeded: true }) : storeDeletion(deletedKey)],

@@ -15,7 +15,7 @@ import {
   scopeControl,
   type BytesLike,
   type ScopeControl,
-  warnOfCallbacks,
+  rejectExtraArguments,
 } from '../../client/internal.js';
 
 export class ForwardingScope implements TransactionScope {
@@ -41,8 +41,8 @@ export class ForwardingScope implements TransactionScope {
     this.#target().put(key, value, options);
   }
 
-  delete(...given: [key: BytesLike]): void {
-    this.#target().delete(...given);
+  delete(key: BytesLike): void {
+    this.#target().delete(key);
   }
 
   putStamped(prefix: BytesLike, value: BytesLike, options?: LeasedStep): void {
@@ -58,4 +58,8 @@ export class ForwardingScope implements TransactionScope {
   }
 }
 
-warnOfCallbacks(ForwardingScope.prototype, ['put', 'delete', 'putStamped', 'increment', 'expect']);
+rejectExtraArguments(
+  ForwardingScope.prototype,
+  { get: 1, range: 1 },
+  { put: 3, delete: 1, putStamped: 3, increment: 3, expect: 1 },
+);

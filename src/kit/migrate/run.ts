@@ -2,10 +2,16 @@
 // that it writes (the record of the applied migration, or the progress of `each`). A commit whose response
 // was lost therefore cannot be applied a second time.
 
-import { fromByteString, toByteString, toHex } from '../../base/bytes.js';
+import { toByteString, toHex } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Lock, RangeSelection, TransactionScope, TransactOptions } from '../../client/index.js';
-import { requireScopeControl, invalidArgumentError, parseRangeStep, remainingRange } from '../../client/internal.js';
+import {
+  requireScopeControl,
+  invalidArgumentError,
+  parseRangeStep,
+  remainingRange,
+  toRangeSelection,
+} from '../../client/internal.js';
 import { checkFunction, checkOptions } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';
@@ -216,10 +222,5 @@ function rangeAfter(range: RangeSelection, after: string | undefined): RangeSele
     toByteString(Buffer.from(after, 'hex')),
     false,
   );
-  return (
-    rest && {
-      start: fromByteString(rest.start),
-      end: rest.end === undefined ? undefined : fromByteString(rest.end),
-    }
-  );
+  return rest && toRangeSelection(rest);
 }

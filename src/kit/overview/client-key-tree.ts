@@ -2,6 +2,7 @@
 
 import { fromByteString, prefixEnd, toByteString, type ByteString } from '../../base/bytes.js';
 import type { Kvorum } from '../../client/index.js';
+import { omitUndefined } from '../../client/internal.js';
 import type { KeyTree, KeyTreeChild } from './discovery.js';
 
 /** Each read ends in a seek past the directory of its last key, so a large directory costs one page. */
@@ -28,7 +29,7 @@ async function listChildren(
     ? [prefixEnd(afterChild), undefined]
     : [prefix, afterChild];
   while (start !== undefined && (end === undefined || start < end) && children.length < wanted) {
-    const bounds = { start: toBound(start), after: toBound(after), end: toBound(end) };
+    const bounds = omitUndefined({ start: toBound(start), after: toBound(after), end: toBound(end) });
     const page = await kv.range({ ...bounds, limit: pageKeys, keysOnly: true }).all();
     for (const entry of page) {
       const key = toByteString(entry.key);

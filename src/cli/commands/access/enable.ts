@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvorumClient } from '../../../client/index.js';
 import { Deadline } from '../../deadline.js';
-import { conditionOption } from '../../../client/calls/undefined-conditions.js';
+import { omitUndefined } from '../../../client/calls/undefined-fields.js';
 import { withClient } from '../../terminal/options.js';
 import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import type { AccessChangeFlags } from './shared.js';
@@ -16,7 +16,7 @@ const pollMs = 50;
 export async function runEnable(flags: AccessChangeFlags): Promise<void> {
   const deadline = new Deadline(flags.timeout);
   const { version, pendingMembers } = await withClient(flags, async (client) => {
-    const enabled = await client.access.enable(conditionOption('ifVersion', flags.ifVersion));
+    const enabled = await client.access.enable(omitUndefined({ ifVersion: flags.ifVersion }));
     return { ...enabled, pendingMembers: await findLaggingMembers(client, deadline) };
   });
   await (flags.json ? writeJson({ version, pendingMembers }) : writeLine(`access control is on (version ${version})`));

@@ -2,6 +2,7 @@
 
 import { Argument, type Command } from 'commander';
 import type { AccessQuestion } from '../../../client/index.js';
+import { omitUndefined } from '../../../client/calls/undefined-fields.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from '../keys.js';
 import { formatTime } from '../kit/shared.js';
 import { parseKey, escapeControls } from '../../../base/escapes.js';
@@ -49,7 +50,7 @@ async function printIdentity(flags: ClientFlags): Promise<void> {
 }
 
 async function runExplain(right: AccessRight, key: Uint8Array | undefined, flags: ExplainFlags): Promise<void> {
-  const question = { user: flags.user, right, ...selectKeys(right, key, flags) };
+  const question = { ...omitUndefined({ user: flags.user }), right, ...selectKeys(right, key, flags) };
   const { isAllowed, reason, roles, grants } = await withAccessApi(flags, (access) => access.explain(question));
   if (!isAllowed) process.exitCode = exitCodes.denied;
   if (flags.json) {
@@ -69,5 +70,5 @@ function selectKeys(right: AccessRight, key: Uint8Array | undefined, flags: Rang
   if (given !== 1) throw new UsageError(`${right} needs either a key, or --prefix, or --start and --end`);
   const { prefix, start = '', end } = flags;
   if (key !== undefined) return { key };
-  return prefix === undefined ? { start, end } : { prefix };
+  return prefix === undefined ? omitUndefined({ start, end }) : { prefix };
 }

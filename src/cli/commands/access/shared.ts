@@ -3,7 +3,7 @@
 
 import type { Command } from 'commander';
 import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
-import { conditionOption } from '../../../client/calls/undefined-conditions.js';
+import { omitUndefined } from '../../../client/calls/undefined-fields.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
 import {
   addClientFlags,
@@ -35,7 +35,7 @@ export async function applyChange(
   action: (access: Access, options: AccessChangeOptions, client: Kvorum) => Promise<AccessVersion>,
   connection?: WithClientOptions,
 ): Promise<void> {
-  const options = conditionOption('ifVersion', flags.ifVersion);
+  const options = omitUndefined({ ifVersion: flags.ifVersion });
   const { version } = await withClient(flags, (client) => action(client.access, options, client), connection);
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }

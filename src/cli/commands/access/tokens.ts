@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { formatTokenHash, isJwt, mintToken } from '../../../certificates/tokens.js';
 import { checkName } from '../../../client/access/arguments.js';
 import type { NewToken } from '../../../client/index.js';
+import { omitUndefined } from '../../../client/calls/undefined-fields.js';
 import { formatTime, writeRow } from '../kit/shared.js';
 import { UsageError } from '../../terminal/exit-codes.js';
 import { addClientFlags, parseMilliseconds, durationOption, type ClientFlags } from '../../terminal/options.js';
@@ -81,7 +82,7 @@ async function printToken(flags: ClientFlags, { token, id, user, expiresMs }: Ne
 }
 
 async function printTokens(flags: ClientFlags & { readonly user?: string }): Promise<void> {
-  for (const token of await withAccessApi(flags, (access) => access.tokens({ user: flags.user }))) {
+  for (const token of await withAccessApi(flags, (access) => access.tokens(omitUndefined({ user: flags.user })))) {
     const { id, user, isLogin, createdMs, expiresMs, note } = token;
     const times = [formatTime(createdMs), expiresMs === undefined ? undefined : formatTime(expiresMs)];
     const cells = [id, user, isLogin ? 'login' : 'token', ...times, note || undefined];

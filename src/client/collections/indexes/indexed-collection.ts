@@ -5,13 +5,14 @@ import type { Condition, Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import * as check from '../../arguments.js';
 import { conflictError } from '../../calls/call-errors.js';
-import { warnOfCallbacks } from '../../calls/callbacks.js';
+import { rejectExtraArguments, checkArgumentCount, withArgumentCounts } from '../../calls/extra-arguments.js';
 import { Entry } from '../../entry.js';
 import type {
   CallOptions,
   DeleteOptions,
   DeleteResult,
   PutOptions,
+  PutOrCreateOptions,
   PutResult,
   ReadOptions,
   SetTtlOptions,
@@ -36,6 +37,7 @@ import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from 
 import { createUndeclaredIndexCheck } from './undeclared.js';
 import type { QueuedWrite, WriteQueues } from './write-queues.js';
 import { IndexWriter, type PreparedWrite } from './writer.js';
+import { omitUndefined } from '../../calls/undefined-fields.js';
 
 /** The plain collection, and those of its private parts that a write needs. */
 export interface IndexedSource<Value, Input> {
@@ -94,8 +96,12 @@ export class IndexedCollectionClient<
     });
   }
 
-  async put(id: string, value: Input, options: PutOptions = check.noOptions): Promise<WithPrevious<PutResult, Value>> {
-    const given = check.checkOptions(options, 'put');
+  async put(
+    id: string,
+    value: Input,
+    options: PutOptions | PutOrCreateOptions = check.noOptions,
+  ): Promise<WithPrevious<PutResult, Value>> {
+    const given = check.checkPutOptions(options);
     const { lease, ttlMs, keepLease } = given;
     const bytes = this.#source.encodePut(id, value, lease);
     const expiry = { lease, ttlMs, keepLease };
@@ -201,7 +207,8 @@ export class IndexedCollectionClient<
       get revision(): Revision | undefined {
         return snapshot?.revision;
       },
-      async all(): Promise<CollectionEntry<Value>[]> {
+      async all(...extra): Promise<CollectionEntry<Value>[]> {
+        checkArgumentCount('all', 0, extra);
         const entries: CollectionEntry<Value>[] = [];
         for await (const entry of iterate()) entries.push(entry);
         return entries;
@@ -223,7 +230,7 @@ export class IndexedCollectionClient<
     const withoutResult = (apply: PreparedWrite) => async (): Promise<void> => {
       await apply();
     };
-    return {
+    const methods: IndexedCollectionScope<Value, Input, Indexes> = {
       ...plain,
       getBy: async (name, key) => queryInOrder(scope, () => reader(name).get(key)),
       page: async (name, options) =>
@@ -243,6 +250,7 @@ export class IndexedCollectionClient<
           return withoutResult(await this.#writer.prepareDelete(scope, id));
         }),
     };
+    return withArgumentCounts(methods, { getBy: 2, page: 2, put: 3, update: 3, delete: 1 });
   }
 
   async reindex(options: ReindexOptions = check.noOptions): Promise<ReindexResult> {
@@ -286,7 +294,7 @@ export class IndexedCollectionClient<
     check.checkGuard(guard);
     this.#checkForUndeclaredIndexes();
     return writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
-      planChange(client, write, turn, { signal, guard }, change),
+      planChange(client, write, turn, omitUndefined({ signal, guard }), change),
     );
   }
 
@@ -337,7 +345,11 @@ export class IndexedCollectionClient<
   }
 }
 
-warnOfCallbacks(IndexedCollectionClient.prototype, ['rangeBy', 'in']);
+rejectExtraArguments(
+  IndexedCollectionClient.prototype,
+  { put: 3, delete: 2, update: 3, setTtl: 3, getBy: 3, page: 2, reindex: 1, dropIndex: 2 },
+  { rangeBy: 2, in: 1 },
+);
 
 function declareIndexes<Value>(
   prefix: string,

@@ -8,6 +8,7 @@ import { optionNames, type ReadOptions } from '../../options.js';
 import type { IndexLayout } from './layout.js';
 import { encodePart, encodeParts } from './tuple.js';
 import type { IndexPageOptions } from './types.js';
+import { rejectUndefinedField } from '../../calls/undefined-fields.js';
 
 export interface QueryOptions extends IndexPageOptions, ReadOptions {
   readonly equals?: unknown;
@@ -33,7 +34,8 @@ export function parseQuery(
   call: 'page' | 'rangeBy' | 'page in a transaction',
 ): IndexQuery {
   const names = call === 'page in a transaction' ? selectionNames : [...selectionNames, ...optionNames.get];
-  const { equals = [], start, end, reverse, limit, after, ...readOptions } = check.copyOptions(options, call, names);
+  const given = check.copyOptions(options, call, names, undefined, rejectUndefinedField);
+  const { equals = [], start, end, reverse, limit, after, ...readOptions } = given;
   const leading = index.entryPrefix + encodeParts(equals, 'equals');
   const boundOf = (part: unknown, name: string): ByteString =>
     check.checkRangeBound(part === undefined ? leading : leading + encodePart(part, name), name);

@@ -1,11 +1,11 @@
 // Queries one index in one snapshot. An entry is only a hint, because a writer without the declaration or a TTL may
 // have changed its record. Each record is therefore checked before it is returned.
 
-import { fromByteString, toByteString } from '../../../base/bytes.js';
+import { toByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
 import type { Entry } from '../../entry.js';
-import { remainingRange } from '../../keys/key-order.js';
+import { remainingRange, toRangeSelection } from '../../keys/key-order.js';
 import type { CollectionEntry } from '../entry.js';
 import type { DeclaredIndex } from './layout.js';
 import { encodeCursor, type IndexQuery } from './query-arguments.js';
@@ -77,10 +77,7 @@ export class IndexReader<Value> {
     let rest = span ?? check.checkRange({ prefix: `${index.entryPrefix}\0` });
     for (let wanted = limit; ; wanted *= batchGrowthFactor) {
       const size = Math.min(wanted, batchEntriesMax);
-      const bounds = {
-        start: fromByteString(rest.start),
-        end: rest.end === undefined ? undefined : fromByteString(rest.end),
-      };
+      const bounds = toRangeSelection(rest);
       const found = await this.#snapshot.range({ ...bounds, reverse, limit: size + 1, keysOnly: true });
       const { resolved, storedState } = await resolveEntries(
         this.#snapshot,

@@ -9,6 +9,7 @@ import type { TransactionScope, TransactResult } from '../../transactions/types.
 import { asErrorOfWrite } from './write-errors.js';
 import type { DryRun } from './write-queue.js';
 import type { QueuedWrite, WriteSteps, WriteTurn } from './write-queues.js';
+import { omitUndefined } from '../../calls/undefined-fields.js';
 
 export interface RecordChange<T> {
   run(scope: TransactionScope): Promise<T>;
@@ -31,7 +32,9 @@ export function planChange<T>(
   change: RecordChange<T>,
 ): WriteSteps<TransactResult<T>> {
   const transact = (run: RecordChange<T>['run'], attemptsMax?: number): Promise<Outcome<T>> =>
-    settle(run, (fn) => client.transactWithRevision(fn, { timeoutMs: timeLeftMs(), signal, guard, attemptsMax }));
+    settle(run, (fn) =>
+      client.transactWithRevision(fn, omitUndefined({ timeoutMs: timeLeftMs(), signal, guard, attemptsMax })),
+    );
   const isUnchanged = (outcome: Outcome<T>): boolean =>
     'error' in outcome ? isRefusal(outcome) : change.wasSkipped(outcome.result);
   const dryRun: DryRun<Outcome<T>> = {

@@ -234,7 +234,7 @@ export class Reindexer<Value> {
 
   async #commit(index: DeclaredIndex<Value>, success: Transaction['success']): Promise<readonly StepResult[]> {
     const { succeeded, results } = await this.#client.txn(
-      { compare: this.#notDropped.get(index), success },
+      { compare: this.#notDropped.get(index) ?? [], success },
       this.#options,
     );
     if (succeeded) return results;

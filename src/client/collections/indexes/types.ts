@@ -45,12 +45,12 @@ export type IndexSelection<Key, Leading extends readonly unknown[] = []> = Key e
   infer Next,
   ...infer Rest,
 ]
-  ? | ((Leading extends [] ? { readonly equals?: readonly [] | undefined } : { readonly equals: Readonly<Leading> }) & {
-        readonly start?: Next | undefined;
-        readonly end?: Next | undefined;
+  ? | ((Leading extends [] ? { readonly equals?: readonly [] } : { readonly equals: Readonly<Leading> }) & {
+        readonly start?: Next;
+        readonly end?: Next;
       })
     | IndexSelection<Rest, [...Leading, Next]>
-  : { readonly equals: Readonly<Leading>; readonly start?: undefined; readonly end?: undefined };
+  : { readonly equals: Readonly<Leading>; readonly start?: never; readonly end?: never };
 
 /** The order and the extent of an index query. Records with equal keys are ordered by id. */
 export interface IndexPageOptions {

@@ -3,7 +3,8 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
-import { warnOfCallbacks } from '../../calls/callbacks.js';
+import { checkOptions } from '../../arguments.js';
+import { rejectExtraArguments } from '../../calls/extra-arguments.js';
 import type { Entry } from '../../entry.js';
 import type { Kvorum } from '../../api.js';
 import type { LeaseState, WriteOptions } from '../../options.js';
@@ -49,7 +50,7 @@ export class OpenJob implements Job {
         compare: [{ key, createRevision: token }],
         success: [{ delete: this.entry.keyText }, { delete: key }],
       },
-      { ...options, guard: options.guard ?? this },
+      { guard: this, ...checkOptions(options, 'txn') },
     );
     this.#end();
     if (!succeeded) throw new KvorumError('GUARD_FAILED', 'the claim on the job was lost; nothing was changed');
@@ -87,4 +88,4 @@ export class OpenJob implements Job {
   }
 }
 
-warnOfCallbacks(OpenJob.prototype);
+rejectExtraArguments(OpenJob.prototype, { done: 1, giveBack: 1 });

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
-import { warnOfCallbacks } from '../../calls/callbacks.js';
+import { rejectExtraArguments } from '../../calls/extra-arguments.js';
 import type { BytesLike, TakeOptions, WriteOptions } from '../../options.js';
 import type { WaitScope } from '../../calls/wait-scope.js';
 import { commitWithoutResults } from '../retry-txn.js';
@@ -70,4 +70,4 @@ export class OpenQueue implements Queue {
   }
 }
 
-warnOfCallbacks(OpenQueue.prototype);
+rejectExtraArguments(OpenQueue.prototype, { push: 2, take: 1 });

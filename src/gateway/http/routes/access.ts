@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { asBuffer } from '../../../base/bytes.js';
 import type { AccessDefinitions, AccessGrant } from '../../../client/index.js';
 import { userLimitNames } from '../../../kv/access/model.js';
-import { conditionOption } from '../../../client/internal.js';
+import { omitUndefined } from '../../../client/internal.js';
 import { parseCondition, entityTag } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
 import { callParameters } from '../parameters.js';
@@ -107,7 +107,7 @@ export const accessRoutes: readonly Route[] = [
       const replaced = await backend.withClient(principal, async ({ access }) => {
         if (jsonBody.isEnabled !== undefined && jsonBody.isEnabled !== (await access.whoami({ timeoutMs })).isEnabled)
           throw invalidArgumentError('PUT /v1/access cannot change isEnabled; use kvorum access enable or disable');
-        return access.replace(jsonBody as AccessDefinitions, { ...conditionOption('ifVersion', ifVersion), timeoutMs });
+        return access.replace(jsonBody as AccessDefinitions, { ...omitUndefined({ ifVersion }), timeoutMs });
       });
       return versionedReply(replaced);
     },

@@ -2,7 +2,7 @@
 
 import { fromByteString, type ByteString } from '../../../base/bytes.js';
 import { ConflictError } from '../../../client/index.js';
-import { conditionOption, formatKey } from '../../../client/internal.js';
+import { omitUndefined, formatKey } from '../../../client/internal.js';
 import { kvLimits } from '../../../kv/commands.js';
 import type { DeleteOperation, Guard, KeyRecord, PutOperation, Revision } from '../../../kv/commands.js';
 import { parseCondition, entityTag, parseGuard, readHeader, parseIdempotencyKey, parseEntityTags } from '../headers.js';
@@ -171,7 +171,7 @@ async function putWithTtl(
 ): Promise<Reply> {
   const { backend, callOptions } = context;
   const { key, value, condition } = operation;
-  const options = { ...toClientOptions(context, guard), ttlMs, ...conditionOption('ifRevision', condition?.revision) };
+  const options = { ...toClientOptions(context, guard), ttlMs, ...omitUndefined({ ifRevision: condition?.revision }) };
   try {
     const { revision } = await backend.withClient(callOptions.principal, (client) =>
       client.put(fromByteString(key), value, options),

@@ -11,6 +11,7 @@ import { invalidArgumentError } from '../problem.js';
 import { jsonReply, decodeUtf8, type Json } from '../reply.js';
 import { defineRoute, type Route } from '../route.js';
 import { openApiComponent } from '../schemas.js';
+import { omitUndefined } from '../../../client/internal.js';
 
 const spansMax = 1_000;
 
@@ -80,7 +81,7 @@ export const rightsRoutes: readonly Route[] = [
       if (keys.length > 0 && (right === 'backup' || right === 'operate'))
         throw invalidArgumentError(`${right} does not depend on keys; omit the key and the range`);
       const { isAllowed, reason, roles } = await backend.withClient(principal, ({ access }) =>
-        access.explain({ right, user, ...Object.fromEntries(keys) }, { timeoutMs }),
+        access.explain(omitUndefined({ right, user, ...Object.fromEntries(keys) }), { timeoutMs }),
       );
       return jsonReply({ isAllowed, reason, roles });
     },

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { fromByteString, type ByteString } from '../../../base/bytes.js';
 import { ConflictError } from '../../../client/index.js';
-import { conditionOption } from '../../../client/internal.js';
+import { omitUndefined } from '../../../client/internal.js';
 import { parseCondition, parseGuard } from '../headers.js';
 import * as parameter from '../parameters.js';
 import { problemReply } from '../problem.js';
@@ -77,7 +77,7 @@ async function setTtl(context: RouteContext, key: ByteString, ttlMs: number | nu
   const { headers } = context.request;
   const options = {
     ...toClientOptions(context, parseGuard(headers)),
-    ...conditionOption('ifRevision', parseCondition(headers)?.revision),
+    ...omitUndefined({ ifRevision: parseCondition(headers)?.revision }),
   };
   try {
     const result = await context.backend.withClient(context.callOptions.principal, (client) =>

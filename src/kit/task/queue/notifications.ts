@@ -2,6 +2,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry, Kvorum, RangeSelection, WatchEvent } from '../../../client/index.js';
+import { omitUndefined } from '../../../client/internal.js';
 
 export interface WatchKeysOptions {
   readonly prefixes: readonly string[];
@@ -18,7 +19,9 @@ export async function watchKeys(kv: Kvorum, wanted: WatchKeysOptions, signal: Ab
   try {
     for (let hasGap = true; hasGap;) {
       hasGap = false;
-      const watch = kv.watch({ ranges, filter: wanted.filter, keysOnly: wanted.hasValues !== true, signal });
+      const watch = kv.watch(
+        omitUndefined({ ranges, filter: wanted.filter, keysOnly: wanted.hasValues !== true, signal }),
+      );
       await watch.started;
       signal.throwIfAborted();
       wanted.onStart();
