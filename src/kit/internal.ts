@@ -24,6 +24,7 @@ export { parseInstance } from './service/layout.js';
 export { TaskAdmin } from './task/admin/admin.js';
 export { previewValue } from './task/admin/details.js';
 export { createFailurePredicate, type FailureFilter } from './task/admin/failure-filter.js';
+export { droppedResultError } from './task/stored/errors.js';
 export { TaskKeys } from './task/stored/layout.js';
 export { parseJournalEntry, parseTaskRecord } from './task/stored/records.js';
 export { readSchedules } from './task/schedules/schedule-records.js';

@@ -1,10 +1,11 @@
-// Code that looks right either works, or gets a warning or an error that names the remedy.
+// Code that looks right either works, or gets an error that names the remedy.
 
 import { beforeEach, describe, expect, test, vi, type MockInstance } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../src/client/index.js';
 import { platform } from '../../src/client/links/platform.js';
-import { log, once, task } from '../../src/kit/index.js';
+import { toErrorRecord } from '../../src/kit/common/errors.js';
+import { log, migrate, once, Retry, service, task } from '../../src/kit/index.js';
 import { testCluster } from '../../src/testing/index.js';
 import { withCluster } from '../testing/test-cluster-fixture.js';
 
@@ -21,27 +22,38 @@ const dayMs = 86_400_000;
 describe('a result that cannot be stored', () => {
   const unstorable = () => Promise.all([Promise.resolve()]);
 
-  test('is dropped with one warning, and the task commits', () =>
+  test('fails only the callers that read it, and the task commits', () =>
     withCluster(async (kv) => {
       const jobs = jobsOf(kv);
       const results = { holes: [undefined], handle: jobs.handle('a'), huge: 'x'.repeat(600_000), date: new Date(1) };
       jobs.work((input, { tx }) => (tx.increment('done'), results[input]));
       const handles = await Promise.all(Object.keys(results).map((name) => jobs.start(name)));
-      const stored = await Promise.all(handles.map((handle) => handle.result()));
-      expect(stored).toEqual([undefined, undefined, undefined, new Date(1)]);
-      expect((await kv.get('done'))?.text()).toBe('4');
-      expect(warnings()).toEqual([
-        expect.stringContaining('a handler of jobs/ returned a value that cannot be stored'),
-      ]);
+      const stored = await Promise.all(handles.map((handle) => handle.result().catch(({ details }) => details.reason)));
+      expect(stored).toEqual(['droppedResult', 'droppedResult', 'droppedResult', new Date(1)]);
+      expect(await handles[2]!.status()).toMatchObject({
+        state: 'succeeded',
+        droppedResult: expect.stringContaining('600002 bytes'),
+      });
+      expect([(await kv.get('done'))?.text(), warnings()]).toEqual(['4', []]);
     }));
 
   test('is explained without the name of a codec that the user did not choose', () =>
     withCluster(async (kv) => {
       const jobs = jobsOf(kv);
       jobs.work(unstorable);
-      await (await jobs.start('')).result();
-      expect(warnings()).toEqual([expect.stringContaining('a result cannot hold undefined (at 0)')]);
-      expect(warnings().join()).not.toMatch(/MessagePack|msgpack/);
+      const message = await (await jobs.start('')).result().catch(String);
+      expect(message).toMatch(/a result cannot hold undefined \(at 0\).*let the handler return nothing/);
+      expect(message).not.toMatch(/MessagePack|msgpack/);
+    }));
+
+  test('fails a parent only if it reads that result', () =>
+    withCluster(async (kv) => {
+      const parts = task(kv, 'parts/', { input: z.string() });
+      parts.work(unstorable);
+      const jobs = task(kv, 'jobs/', { input: z.enum(['state', 'result']), attempts: 1 });
+      jobs.work(async (field, { children }) => (await children('parts', parts, ['']))[0]![field]).on('error', vi.fn());
+      expect(await (await jobs.start('state')).result()).toBe('succeeded');
+      await expect((await jobs.start('result')).result()).rejects.toThrow('its result was not stored');
     }));
 
   test('does not block the stream of a subscription, or undo a saga', () =>
@@ -55,7 +67,7 @@ describe('a result that cannot be stored', () => {
 
       const confirm = vi.fn();
       jobsOf(kv).work((_, { step }) => step('a', { run: () => 1, confirm }).then(unstorable));
-      expect(await (await jobsOf(kv).start('')).result()).toBeUndefined();
+      await expect((await jobsOf(kv).start('')).result()).rejects.toThrow('has succeeded, but its result');
       expect(confirm).toHaveBeenCalledOnce();
     }));
 
@@ -99,19 +111,36 @@ test('a follower recovers as quickly from the tenth loss of its lock as from the
   }));
 
 describe('the time of a task', () => {
-  test.for<[string, number | undefined, (kv: Kvorum) => Date | number, string | undefined]>([
-    ['the real date in 1970', undefined, () => Date.now() + dayMs, 'startDate'],
-    ['a delay in 1970', undefined, () => 3_600_000, 'looks like a delay'],
-    ['a delay', Date.now(), () => 3_600_000, 'decades ago'],
-    ['Unix seconds', Date.now(), () => Date.now() / 1_000, 'decades ago'],
-    ["the cluster's date", undefined, (kv) => kv.clock.wallMs() + dayMs, undefined],
-    ['the real date', Date.now(), () => new Date(Date.now() + dayMs), undefined],
-    ['0', Date.now(), () => 0, undefined],
-  ])('warns only of a mistake: %s', async ([, startDate, timeOf, expected]) => {
+  const startDate = Date.UTC(2030, 0);
+
+  test.for([30 * dayMs, 3_650 * dayMs, startDate / 1_000, new Date(startDate / 1_000)])(
+    'is refused if it is a delay or in seconds: %s',
+    async (at) => {
+      await using cluster = await testCluster({ nodes: 1, startDate });
+      const kv = cluster.client();
+      const jobs = jobsOf(kv);
+      const handle = await jobs.start('', { at: startDate + dayMs });
+      await expect(jobs.start('', { at })).rejects.toThrow('multiply Unix seconds by 1000');
+      await expect(kv.transact((tx) => jobs.in(tx).start('', { at }))).rejects.toThrow('20 years ago');
+      await expect(handle.reschedule(at)).rejects.toThrow('20 years ago');
+      expect(await jobs.counts()).toMatchObject({ ready: 0, delayed: 1 });
+    },
+  );
+
+  test('may be 0 or recently past, and a wait takes no time for a duration, nor the reverse', async () => {
     await using cluster = await testCluster({ nodes: 1, startDate });
-    const kv = cluster.client();
-    for (const input of ['a', 'b']) await jobsOf(kv).start(input, { at: timeOf(kv) });
-    expect(warnings()).toEqual(expected === undefined ? [] : [expect.stringContaining(expected)]);
+    const jobs = jobsOf(cluster.client());
+    jobs
+      .work(async (input, { sleep, receive }) => {
+        if (input === 'date') await sleep('a', new Date(dayMs));
+        if (input === 'sleep') await sleep('a', startDate + dayMs);
+        if (input === 'receive') await receive('a', { timeoutMs: startDate + dayMs });
+      })
+      .on('error', vi.fn());
+    for (const at of [0, startDate - 400 * dayMs]) await (await jobs.start('', { at })).result();
+    await expect((await jobs.start('date')).result()).rejects.toThrow('20 years ago');
+    for (const input of ['sleep', 'receive'])
+      await expect((await jobs.start(input)).result()).rejects.toThrow('looks like the time 2030-01-02');
   });
 
   test.for([new Date('1999-12-31'), new Date('2100-03-01')])('follows the start date %s', async (startDate) => {
@@ -142,3 +171,65 @@ test.for<[string, (kv: Kvorum) => Promise<unknown>]>([
   ['a queue of their own', (kv) => jobsOf(kv).start('', { priority: 1 } as never)],
   ['use everyMs', (kv) => jobsOf(kv).schedule('a', { cron: '*/5 * * * * *', input: '' })],
 ])('an error names the remedy: %s', ([remedy, call]) => withCluster((kv) => expect(call(kv)).rejects.toThrow(remedy)));
+
+const none = undefined as never;
+const eventsOf = (kv: Kvorum) => log(kv, 'events/', { Noted: z.string() });
+const visit = (kv: Kvorum, range: object) => migrate(kv, 'm/', [{ id: 'a', up: ({ each }) => each(range, vi.fn()) }]);
+
+test.for<[string, (kv: Kvorum) => unknown]>([
+  ['where', (kv) => jobsOf(kv).discardDead({ where: none })],
+  ['where', (kv) => eventsOf(kv).tasks('a').retryDead({ where: none })],
+  ['limit', (kv) => jobsOf(kv).discardDead({ limit: none })],
+  ['running', (kv) => jobsOf(kv).limit({ running: none })],
+  ['starts', (kv) => jobsOf(kv).limit({ starts: none, perMs: none })],
+  ['prefix', (kv) => visit(kv, { prefix: none })],
+  ['start', (kv) => visit(kv, { start: none, end: 'b' })],
+  ['end', (kv) => visit(kv, { start: 'a', end: none })],
+  ['from', (kv) => eventsOf(kv).read('a', { from: none })],
+  ['from', (kv) => eventsOf(kv).follow('a', { Noted: vi.fn() }, { from: none })],
+  ['from', (kv) => eventsOf(kv).on('a', { Noted: vi.fn() }, { from: none })],
+  ['healthy', (kv) => service(kv, 'api/').register({ address: 'a' }, { healthy: none })],
+])('undefined does not widen a call: %s (%#)', ([name, call]) =>
+  withCluster((kv) => expect(async () => call(kv)).rejects.toThrow(new RegExp(`^${name} is undefined.*omit`))),
+);
+
+test('a Retry rounds its delay up, and takes a time that has passed for none', () => {
+  expect([1.2, -5].map((afterMs) => new Retry({ afterMs }).afterMs)).toEqual([2, 0]);
+  expect(() => new Retry({ afterMs: NaN })).toThrow('afterMs must be');
+});
+
+test('a thrown object is recorded with its fields, within a bound', () => {
+  const cycle: Record<string, unknown> = { id: 1n, tags: new Set(['a']), inner: new TypeError('bad') };
+  cycle['self'] = cycle;
+  const thrown = [
+    { error: { reason: 'expired' } },
+    { message: 'no', status: 402 },
+    { message: 'no', code: 'A' },
+    cycle,
+  ];
+  expect([...thrown, new Response('', { status: 503 }), null].map((value) => toErrorRecord(value).message)).toEqual([
+    '{"error":{"reason":"expired"}}',
+    'no {"message":"no","status":402}',
+    'no',
+    '{"id":"1","tags":["a"],"inner":"TypeError: bad","self":"[repeated]"}',
+    '{"status":503}',
+    'null',
+  ]);
+  expect(toErrorRecord(Array(100_000).fill('x'.repeat(100_000))).message).toHaveLength(2_000);
+});
+
+test('once keeps an id for as long as its writer asked, whatever another process is given', () =>
+  withCluster(async (kv, cluster) => {
+    const [long, short] = [once(kv, 'requests/', { keepMs: 30 * dayMs }), once(cluster.client(), 'requests/')];
+    const ids = async () => (await kv.range({ prefix: 'requests/t/' }).all()).map(({ keyText }) => keyText.slice(11));
+    await long('long', 1, () => 'first');
+    await short('short', 1, () => 'first');
+    await cluster.skip(2 * dayMs);
+    expect(await short('long', 1, () => 'second')).toBe('first');
+    await cluster.advance(100);
+    expect(await ids()).toEqual(['long']);
+    await cluster.skip(29 * dayMs);
+    await short('last', 1, () => undefined);
+    await cluster.advance(100);
+    expect(await ids()).toEqual(['last']);
+  }));

@@ -50,6 +50,7 @@ export interface Task {
   readonly code?: number;
   readonly blockedBy?: TaskBlocker;
   readonly undoCause?: KitError & { readonly step?: string };
+  readonly droppedResult?: string;
   readonly isCancelling?: boolean;
   readonly uncancelledQueues?: readonly string[];
   readonly skipped?: {

@@ -112,7 +112,7 @@ function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task:
 
 /** What keeps a task from going on, and what a cancel or discard has left undone. */
 function Warnings({ task }: { readonly task: Task }): VNode {
-  const { blockedBy, isCancelling, uncancelledQueues = [], skipped } = task;
+  const { blockedBy, droppedResult, isCancelling, uncancelledQueues = [], skipped } = task;
   return (
     <>
       {blockedBy && (
@@ -120,6 +120,7 @@ function Warnings({ task }: { readonly task: Task }): VNode {
           <BlockerDescription blocker={blockedBy} />
         </Notice>
       )}
+      {droppedResult !== undefined && <Notice tone="warn">The result was not stored: {droppedResult}</Notice>}
       {isCancelling && <Notice tone="accent">The task was cancelled, and has not ended yet.</Notice>}
       {uncancelledQueues.map((prefix) => (
         <Notice tone="warn">

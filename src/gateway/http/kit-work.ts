@@ -9,6 +9,7 @@ import { nextKey } from '../../client/internal.js';
 import {
   checkName,
   checkPrefix,
+  droppedResultError,
   commitAppend,
   createValueSerializer,
   EventFormats,
@@ -217,6 +218,7 @@ export async function awaitTask(
   const status = await admin.status(id);
   if (status === undefined) throw taskNotFoundError(prefix, id);
   if (status.state !== 'succeeded') return status;
+  if (status.droppedResult !== undefined) throw droppedResultError(prefix, id, status.droppedResult);
   const { result } = (await admin.inspect(id, { charactersMax: 4 * 1_048_576 })) ?? {};
   return { ...status, ...(result && resultToJson(result)) };
 }

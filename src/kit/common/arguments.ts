@@ -30,13 +30,24 @@ export function checkPrefix(value: unknown): string {
   );
 }
 
-/** Copies the options of `call`. Rejects unknown names, so that a misspelled option is not ignored. */
+/**
+ * Copies the options of `call`. Rejects unknown names, so that a misspelled option is not ignored. The options in
+ * `narrowing` must not be `undefined`; it says for each what the call does without that option.
+ */
 export function checkOptions<Options extends object>(
   options: Options,
   call: string,
   known: readonly (keyof Options & string)[],
+  narrowing?: Readonly<Partial<Record<keyof Options & string, string>>>,
 ): Options {
-  return copyOptions(options, call, known, adviseOnForeignOption);
+  const given = copyOptions(options, call, known, adviseOnForeignOption);
+  for (const name in narrowing) {
+    if (!(name in options) || Reflect.get(given, name) !== undefined) continue;
+    throw invalidArgumentError(
+      `${name} is undefined in the options of ${call}, so it would ${String(Reflect.get(narrowing, name))}; check the value, or omit ${name} if you want that`,
+    );
+  }
+  return given;
 }
 
 const delayAdvice = 'for a delay, give at: kv.clock.wallMs() + delayMs';

@@ -42,7 +42,7 @@ export interface ErrorRecord {
 export function toErrorRecord(error: unknown): ErrorRecord {
   try {
     const { name, message, code } = Object(error) as Record<string, unknown>;
-    const text = typeof message === 'string' ? message : String(error);
+    const text = describeThrownValue(error, message);
     return {
       name: typeof name === 'string' ? name.slice(0, 100) : 'Error',
       message: text.slice(0, kitLimits.errorCharactersMax),
@@ -51,6 +51,37 @@ export function toErrorRecord(error: unknown): ErrorRecord {
   } catch {
     return { name: 'Error', message: 'a value that cannot be printed was thrown' };
   }
+}
+
+/** A thrown object that is no `Error`, such as the parsed response of another service, is shown with its fields. */
+function describeThrownValue(error: unknown, message: unknown): string {
+  const text = typeof message === 'string' ? message : undefined;
+  if (typeof error !== 'object' || error === null || error instanceof Error) return text ?? String(error);
+  const isShown = (name: string): boolean => !['name', 'message', 'code', 'stack', 'cause'].includes(name);
+  if (text !== undefined && ('stack' in error || !Object.keys(error).some(isShown))) return text;
+  return text === undefined ? toBoundedJson(error) : `${text} ${toBoundedJson(error)}`;
+}
+
+const shownValuesMax = 200;
+
+function toBoundedJson(root: object): string {
+  const seen = new Set<object>();
+  let count = 0;
+  return JSON.stringify(root, (_, value: unknown) => {
+    if (++count > shownValuesMax) return undefined;
+    if (typeof value === 'bigint') return String(value);
+    if (typeof value === 'string') return value.slice(0, kitLimits.errorCharactersMax);
+    if (typeof value !== 'object' || value === null) return value;
+    if (seen.has(value)) return '[repeated]';
+    seen.add(value);
+    if (value instanceof Error) return `${value.name}: ${value.message}`;
+    if (Symbol.iterator in value)
+      return Iterator.from(value as Iterable<unknown>)
+        .take(shownValuesMax)
+        .toArray();
+    // A `Response` has only getters.
+    return 'status' in value && Object.keys(value).length === 0 ? { status: value.status } : value;
+  });
 }
 
 /** An error with what is needed to find its origin. */

@@ -10,7 +10,7 @@ import { finish, finishInScope } from './finish.js';
 import { LogFollower } from './follower.js';
 import { EventFormats } from './formats.js';
 import { LogKeys, type LogSettings } from './layout.js';
-import { checkFollowerName, createFollowerSettings } from './plan.js';
+import { checkFollowerName, createFollowerSettings, followerBounds } from './plan.js';
 import { checkRetentionMs, readRetention, writeRetention } from './retention-setting.js';
 import { startTrimming } from './retention.js';
 import { LogStore } from './store.js';
@@ -88,13 +88,12 @@ function startFollower(store: LogStore, name: string, given: unknown, options: F
   const { kv, keys, formats } = store;
   const contextIdPrefix = keys.followerPrefix(checkFollowerName(name));
   const handlers = formats.checkHandlers<HandlerContext>(given);
-  const { flush, timeoutMs, ...rest } = checkOptions(options, 'follow', [
-    'from',
-    'batch',
-    'flush',
-    'timeoutMs',
-    'ttlMs',
-  ]);
+  const { flush, timeoutMs, ...rest } = checkOptions(
+    options,
+    'follow',
+    ['from', 'batch', 'flush', 'timeoutMs', 'ttlMs'],
+    followerBounds,
+  );
   const plan = createFollowerSettings(store, 'follow', name, handlers, rest, {
     kv,
     contextIdPrefix,

@@ -10,6 +10,8 @@ import type { Cursor } from './layout.js';
 import type { LogStore } from './store.js';
 import type { FollowOptions } from './types.js';
 
+export const followerBounds = { from: 'begin at the oldest event' };
+
 const batchEventsMax = 256;
 const ttlMsDefault = 10_000;
 

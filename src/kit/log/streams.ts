@@ -19,7 +19,9 @@ const erasePageEventsMax = 100;
 export function readStream(store: LogStore, stream: string, options: ReadStreamOptions): AsyncIterable<Recorded> {
   const { kv, keys, formats } = store;
   checkName(stream, 'stream');
-  const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs']);
+  const { from = 1, ...call } = checkOptions(options, 'read', ['from', 'signal', 'timeoutMs'], {
+    from: 'return the whole stream',
+  });
   const sealKey = keys.streamSealKey(stream);
   // A read of the whole stream finds the seal without a request of its own.
   const start = checkInteger(from, 'from', 0, streamVersionMax) > 1 ? keys.streamEventKey(stream, from) : sealKey;

@@ -13,7 +13,7 @@ import type { RetryOptions, TaskContext, WorkerStatus } from '../task/types.js';
 import type { BatchHandler } from './batch.js';
 import { LogFollower } from './follower.js';
 import { encodeEvent, parseEvent, type EventHeader } from './layout.js';
-import { checkFollowerName, createFollowerSettings } from './plan.js';
+import { checkFollowerName, createFollowerSettings, followerBounds } from './plan.js';
 import type { LogStore } from './store.js';
 import type { EventTasks, LogEvent, OnOptions, Subscription, SubscriptionStatus } from './types.js';
 
@@ -119,7 +119,7 @@ export class LogSubscription implements Subscription {
 
   constructor(store: LogStore, name: string, given: unknown, options: OnOptions) {
     const known = ['from', 'parallel', 'ttlMs', 'code', ...retryOptionNames] as const;
-    const { from, parallel, ttlMs, ...retry } = checkOptions(options, 'on', known);
+    const { from = 'first', parallel, ttlMs, ...retry } = checkOptions(options, 'on', known, followerBounds);
     const handlers = store.formats.checkHandlers<TaskContext>(given);
     const tasks = openEventTaskQueue(store, name, retry, (type) => handlers.has(type));
     const plan = createFollowerSettings(

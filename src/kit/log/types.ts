@@ -87,13 +87,13 @@ export interface FinishOptions {
 /** The options of `read`. */
 export interface ReadStreamOptions extends CallOptions {
   /** The first version to return. Default 1. */
-  readonly from?: number | undefined;
+  readonly from?: number;
 }
 
 /** The options of `follow`. */
 export interface FollowOptions {
   /** Where a new follower starts: at the oldest event (default) or after the newest. Ignored for a known name. */
-  readonly from?: 'first' | 'now' | undefined;
+  readonly from?: 'first' | 'now';
   /** The most events that one commit covers. 1 to 256; default 256. A batch also ends after one second. */
   readonly batch?: number | undefined;
   /** Awaited after the handlers of a batch and before its commit. If it fails, the events are handled again. */

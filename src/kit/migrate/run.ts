@@ -40,6 +40,12 @@ interface EachCall extends EachCallIdentity {
   readonly fn: EachFunction;
 }
 
+const rangeFields = {
+  prefix: 'visit keys with any prefix',
+  start: 'begin at the first key',
+  end: 'continue to the last key',
+};
+
 export class MigrationRun {
   readonly #kv: Kvorum;
   readonly #keys: MigrationKeys;
@@ -140,7 +146,7 @@ export class MigrationRun {
 
   async #runEachCall(range: RangeSelection, fn: EachFunction, outer: TransactionScope): Promise<void> {
     const call: EachCall = {
-      ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end']), this.#lastEachCall),
+      ...identifyEachCall(checkOptions(range, 'each', ['prefix', 'start', 'end'], rangeFields), this.#lastEachCall),
       fn: checkFunction(fn, 'the second argument of each'),
     };
     if (this.#isInsideEachCall)

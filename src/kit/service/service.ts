@@ -32,7 +32,9 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
   return {
     prefix,
     async register(instance, options = {}) {
-      const given = checkOptions(options, 'register', ['healthy', 'ttlMs', 'timeoutMs', 'signal']);
+      const given = checkOptions(options, 'register', ['healthy', 'ttlMs', 'timeoutMs', 'signal'], {
+        healthy: 'list the instance without a check',
+      });
       const { healthy, ttlMs = ttlMsDefault, ...call } = given;
       if (healthy !== undefined) checkFunction(healthy, 'healthy');
       const value = encodeInstance(instance, checkTtl(ttlMs));

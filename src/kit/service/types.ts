@@ -23,7 +23,7 @@ export interface RegisterOptions extends CallOptions {
    * Checked at once and then every third of `ttlMs`, at least every 5 s. The instance is withdrawn while the check
    * returns false, throws or takes longer than that interval.
    */
-  readonly healthy?: (() => boolean | void | Promise<boolean | void>) | undefined;
+  readonly healthy?: () => boolean | void | Promise<boolean | void>;
   /** How long after this process dies its instance disappears. At least 1,000; default 10,000. */
   readonly ttlMs?: number | undefined;
 }

@@ -12,11 +12,11 @@ import { encodeRequiredResult, schemalessSerializer } from '../common/values.js'
 import { TaskKeys } from './stored/layout.js';
 import { buildMoveToEnd } from './stored/moves.js';
 import { parseTaskRecord } from './stored/records.js';
-import { expiredIndexKey, Sweeper } from './queue/sweeper.js';
+import { encodeKeptIndexValue, expiredIndexKey, Sweeper } from './queue/sweeper.js';
 
 /** The options of `once`. */
 export interface OnceOptions {
-  /** How long an id and its result are remembered. At least 600,000; default one day. */
+  /** How long an id and its result are remembered, even if another process gives a shorter time. At least 600,000; default one day. */
   readonly keepMs?: number | undefined;
 }
 
@@ -67,7 +67,12 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     const [entry] = await Promise.all([tx.get(layout.recordPrefix + id), time.sync()]);
     if (entry !== undefined) {
       const { header, payload } = parseTaskRecord(entry);
-      const expiredKey = expiredIndexKey(layout, id, header, time.bounds().earlierMs - keepMs);
+      const expiredKey = expiredIndexKey(
+        layout,
+        id,
+        header,
+        time.bounds().earlierMs - Math.max(keepMs, header.keepMs ?? 0),
+      );
       if (expiredKey !== undefined) tx.delete(expiredKey);
       else if (header.hash === hash) return payload;
       else {
@@ -77,8 +82,9 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     }
     const payload = encodeRequiredResult('the result of once', layout.prefix + id, await fn(tx));
     const nowMs = time.wallMs();
-    const record = { header: { hash, createdMs: nowMs }, payload };
-    for (const { put, value } of buildMoveToEnd(layout, { id }, record, 'succeeded', nowMs)) tx.put(put, value);
+    const record = { header: { hash, createdMs: nowMs, keepMs }, payload };
+    for (const { put, value } of buildMoveToEnd(layout, { id }, record, 'succeeded', nowMs))
+      tx.put(put, put === layout.recordPrefix + id ? value : encodeKeptIndexValue(keepMs));
     return payload;
   }
 

@@ -36,7 +36,7 @@ export interface TaskOptions<
 > extends RetryOptions {
   /** The schema of the input, alone or as `{ schema, codec, version, upgrade }`. */
   readonly input: Input;
-  /** The schema of the result. Without one, a result is stored if JSON or MessagePack can hold it, and is otherwise dropped with a warning. */
+  /** The schema of the result. Without one, a result is stored if JSON or MessagePack can hold it, and is otherwise dropped: the task succeeds, and `result` fails. */
   readonly output?: Output;
   /** The codec of `input` and `output`, unless they have their own. Default `json`. */
   readonly codec?: CodecName | Codec<never> | undefined;
@@ -57,7 +57,7 @@ export interface StartOptions {
   readonly id?: string | undefined;
   /** Tasks with the same ordering key run one at a time, in the order in which they became ready. */
   readonly key?: string | undefined;
-  /** The earliest time at which it runs, as a date or in Unix milliseconds. Default: now. */
+  /** The earliest time at which it runs, as a date or in Unix milliseconds. A time more than 20 years ago is refused, except 0. Default: now. */
   readonly at?: Date | number | undefined;
 }
 
@@ -170,6 +170,8 @@ export interface TaskStatus {
    * task. The workers cancel those.
    */
   readonly uncancelledQueues?: readonly string[] | undefined;
+  /** Present if the task has succeeded, but its handler returned a value that cannot be stored. It says why. */
+  readonly droppedResult?: string | undefined;
   /** Present for a saga that was discarded before all of its undos or confirms had run. */
   readonly skipped?: SkippedSteps | undefined;
 }
@@ -297,9 +299,9 @@ export interface DeadLetterSelection {
   /** Starts after this id, usually the `next` of the previous call. */
   readonly after?: string | undefined;
   /** How many to examine. Default: all. */
-  readonly limit?: number | undefined;
+  readonly limit?: number;
   /** Changes only those for which it returns true, or a promise of true. */
-  readonly where?: ((task: TaskStatus) => boolean | Promise<boolean>) | undefined;
+  readonly where?: (task: TaskStatus) => boolean | Promise<boolean>;
 }
 
 /** The result of `retryDead` and `discardDead`. */
@@ -337,7 +339,8 @@ export interface Handle<Result = unknown, Value = unknown> {
   input(): Promise<Value | undefined>;
   /**
    * Waits for the task to end, even if it has not been started yet, and returns the handler's result. Fails
-   * with a `TaskError` if the task is dead, cancelled or discarded. There is no default `timeoutMs`.
+   * with a `TaskError` if the task is dead, cancelled or discarded, and with INVALID_VALUE if it has succeeded with a
+   * result that could not be stored. There is no default `timeoutMs`.
    */
   result(options?: CallOptions): Promise<Result>;
   /**
@@ -501,11 +504,11 @@ export type TaskCounts = Readonly<
 /** The limits that all workers of a queue share. They also count retries and the ends of waits. */
 export interface QueueLimits {
   /** How many handlers run at once, including overdue ones. 0 to 1,000,000; 0 pauses the queue. Default: no limit. */
-  readonly running?: number | undefined;
+  readonly running?: number;
   /** How many tasks are claimed within any `perMs`. 1 to 1,000,000,000. Default: no limit. */
-  readonly starts?: number | undefined;
+  readonly starts?: number;
   /** Required with `starts`. From 1 ms to 31 days. */
-  readonly perMs?: number | undefined;
+  readonly perMs?: number;
 }
 
 /** A handler that still runs although its attempt is over, because it ignores its aborted signal. */

@@ -138,19 +138,6 @@ test('running: 0 pauses until resume', async () => {
   await results(handles);
 });
 
-test('limits are refused beside a worker of 0.2.0, and one that joins is reported', async () => {
-  await using f = await setUp();
-  const worker = f.jobs.work(() => 1);
-  await f.jobs.limit({ running: 1 });
-  await f.kv.put('jobs/w/old', '');
-  expect((await worker.status()).warning).toContain('jobs/ has 1 of them');
-  await f.jobs.limit({ running: 1 });
-  await expect(f.jobs.limit({ running: 2 })).rejects.toMatchObject({ code: 'CONFLICT' });
-  await expect(f.jobs.pause()).rejects.toThrow('workers of kvorum 0.2.0 ignore limits');
-  await f.jobs.limit({});
-  expect(await worker.status()).not.toHaveProperty('warning');
-});
-
 test('invalid limits are refused with the cause', async () => {
   await using f = await setUp();
   for (const [limits, cause] of [
@@ -231,10 +218,7 @@ test('the check of a waiting parent uses up no start and does not call its handl
   f.jobs.work((input, { children }) => calls.push(input) && input === 'parent' && children('parts', parts, ['a']));
   const parent = await f.jobs.start('parent');
   await f.reach(parent, 'delayed');
-  // A worker of 0.3.0 makes the parent ready for its check.
-  const [entry] = await f.kv.range({ prefix: 'jobs/at/' }).all();
-  await f.kv.batch([{ delete: entry!.key }, { putStamped: 'jobs/q/0/', value: entry!.value }]);
-  await f.c.advance(500);
+  await f.c.advance(1_500);
   await f.reach(await f.jobs.start('other'), 'succeeded');
   for (let check = 0; check < 2; check++) await f.c.skip(300_000).then(() => f.c.advance(500));
   expect([calls, (await parent.status())?.state]).toEqual([['parent', 'other'], 'delayed']);

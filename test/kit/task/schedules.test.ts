@@ -236,3 +236,20 @@ test('the fired times of a schedule stay few, and include those of a worker of 0
   const next = [0, 389_500, 399_000].map((afterMs) => nextUnfiredMs(fired, timing, afterMs));
   expect([fired.length, next]).toEqual([16, [251_000, 391_000, 401_000]]);
 });
+
+test.each([{ cron: '30 2 * * *' }, { cron: '0 2 * * *', timeZone: '-01:00' }, { everyMs: 7 * dayMs }])(
+  'a time that is due still fires after the schedule has changed to %j',
+  async (timing) => {
+    await using f = await setUp();
+    await f.jobs.schedule('nightly', { cron: '0 2 * * *', input: 'old' });
+    const dueMs = (await f.jobs.schedules()).schedules[0]!.nextMs;
+    await f.c.skip(dueMs + 7_200_000 - f.kv.clock.wallMs());
+    await f.jobs.schedule('nightly', { ...timing, input: 'new' });
+    const inputs: string[] = [];
+    f.jobs.work((input) => void inputs.push(input));
+    await f.c.advance(2_000);
+    const [schedule] = (await f.jobs.schedules()).schedules;
+    expect([inputs, schedule?.lastTaskId]).toEqual([['new'], `nightly@${new Date(dueMs).toISOString()}`]);
+    expect(schedule?.nextMs).toBeGreaterThan(dueMs + dayMs);
+  },
+);

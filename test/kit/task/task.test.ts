@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, TaskError } from '../../../src/kit/index.js';
 import { TaskKeys } from '../../../src/kit/task/stored/layout.js';
-import { boom, Gate, never, setUp } from './fixture.js';
+import { boom, Gate, never, overriding, setUp } from './fixture.js';
 
 describe('a task', () => {
   test('commits its writes with its result, and one worker takes tasks in the order of their start', async () => {
@@ -383,4 +383,22 @@ test.each([
   };
   const before = await run();
   expect((await run()) - before).toBe(commits);
+});
+
+test('a list reads a page of tasks in one request, unless their inputs are too large for that', async () => {
+  await using f = await setUp({ attempts: 1 });
+  await f.kv.transact((tx) =>
+    Promise.all(Array.from({ length: 100 }, (_, n) => f.jobs.in(tx).start('', { key: `${n}` }))),
+  );
+  let reads = 0;
+  const jobs = f.open('operator', (kv) =>
+    overriding(kv, { get: (...given) => (reads++, kv.get(...given)), getMany: (keys) => (reads++, kv.getMany(keys)) }),
+  );
+  expect([(await jobs.list('ready').all()).length, reads]).toEqual([100, 4]);
+  const worker = f.jobs.work(() => boom(), { parallel: 50 });
+  await f.c.waitFor(() => f.errors.length === 100);
+  await worker.close();
+  expect([(await jobs.deadLetters()).tasks.length, reads]).toEqual([100, 8]);
+  for (let n = 0; n < 5; n++) await f.jobs.start('x'.repeat(500_000));
+  expect(await jobs.list('ready').all()).toHaveLength(5);
 });

@@ -458,7 +458,6 @@ describe('children', () => {
     const error = JSON.stringify({ name: 'KvorumError', message: newerInputMessage });
     const { value } = (await f.kv.get('jobs/t/a'))!;
     await f.kv.put('jobs/t/a', Buffer.concat([Buffer.from(`{"error":${error},`), value.subarray(1)]));
-    await f.kv.put('jobs/w/old', '');
     f.jobs.work(fanOut(f));
     await f.c.advance(500);
     const before = await f.kv.getWithRevision('jobs/t/a');
@@ -521,7 +520,7 @@ test('a bad argument of a step that waits fails the task with the cause', async 
   await using f = await setUp();
   const cases: Record<string, Handler> = {
     'the duration of sleep must be an integer 0': (_, { sleep }) => sleep('nap', NaN),
-    'at must be a date': (_, { sleep }) => sleep('nap', new Date(NaN)),
+    'the date of sleep must be a date': (_, { sleep }) => sleep('nap', new Date(NaN)),
     'timeoutMs of receive must be': (_, { receive }) => receive('go', undefined as never),
     'schema must be a Standard Schema': (_, { receive }) => receive('go', { schema: {} as never, timeoutMs: 1 }),
     'children takes a queue from task()': (_, { children }) => children('c', 'jobs/' as never, []),

@@ -34,7 +34,7 @@ export function formatTaskDetails(task: TaskDetails, workerOwner?: LeaseOwner): 
     ['decision', task.decision],
     ['event type', task.eventType],
     ['input', formatValue(task.input)],
-    ['result', formatValue(task.result)],
+    ['result', task.droppedResult === undefined ? formatValue(task.result) : `not stored: ${task.droppedResult}`],
     ...task.steps.flatMap(({ name, id, state, result }, index): Field[] => [
       [`step ${index + 1}`, `${name}: ${state}`],
       ['  id', id],

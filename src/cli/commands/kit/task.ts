@@ -220,7 +220,7 @@ async function runDeadLetterAction(action: 'retry' | 'discard', prefix: string, 
       }
       return;
     }
-    const selection = { after, limit, where };
+    const selection = { after, where, ...(limit !== undefined && { limit }) };
     const result = await (action === 'retry' ? admin.retryDead({ ...selection, steps }) : admin.discardDead(selection));
     const { changed, refused, refusals, next } = result;
     const rest = next === undefined ? '' : `; continue with --after ${next}`;

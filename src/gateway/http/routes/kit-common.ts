@@ -96,6 +96,10 @@ export const taskSchema = openApiComponent(
     code: countSchema.optional().describe('The version of the handler that runs it.'),
     blockedBy: blockerSchema.optional(),
     undoCause: errorSchema.optional().describe('The failure that began the undo.'),
+    droppedResult: z
+      .string()
+      .optional()
+      .describe('The task has succeeded, but its result could not be stored, for this reason.'),
     isCancelling: z.boolean().optional().describe('It was cancelled, and has not ended yet.'),
     uncancelledQueues: z
       .array(z.string())

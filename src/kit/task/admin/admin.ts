@@ -5,9 +5,10 @@ import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
 import { describeArgument, invalidArgumentError } from '../../../client/internal.js';
 import { checkOptions } from '../../common/arguments.js';
+import { createBatchedReader } from './batched-reader.js';
 import { BlockerFinder } from './blockers.js';
 import { cancelTree } from './cancel.js';
-import { changeDeadLetters, readDeadLetters, selectionOptionNames } from './dead-letters.js';
+import { changeDeadLetters, readDeadLetters, selectionFilters, selectionOptionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { discardTask, forceDiscard } from './discard.js';
 import { unwrapEnvelope } from '../stored/envelope.js';
@@ -15,13 +16,13 @@ import { hasNeverRun } from '../stored/first-run.js';
 import { readCurrentHistory } from '../stored/history.js';
 import { firstFinishedStepAfterUndone, hasFinishedWork } from '../stored/journal.js';
 import { TaskKeys, parseTimedKey, taskStates, timedKey } from '../stored/layout.js';
-import { warnOfDistantTime } from '../queue/distant-times.js';
 import { pauseQueue, readLimits, resumeQueue, setLimits } from '../queue/limits.js';
-import { locateTask, findLocation, type LocatedTask, type TaskLocation } from '../stored/locate.js';
+import { locateTask, findLocation, type LocatedTask, type TaskLocation, type TaskReader } from '../stored/locate.js';
 import { buildMoveToDelayed, buildReturnToReady } from '../stored/moves.js';
 import { encodeStoredRecord, parseHistoryEntry, parseTaskRecord, type HistoryEntry } from '../stored/records.js';
 import { prepareMessage, send } from '../starting/send.js';
-import { checkTime } from '../queue/settings.js';
+import { parseIndexValue } from '../queue/sweeper.js';
+import { checkTime } from '../queue/times.js';
 import { commitStateChange, type StateChangePlan, type TaskStore } from '../stored/state-change.js';
 import { readStatus } from './status.js';
 import { countStuck, findBlocked, type StuckCounts } from './stuck-and-blocked.js';
@@ -59,7 +60,7 @@ interface IndexScan {
 }
 
 /** How many records `list` reads at once. */
-const pageSize = 32;
+const pageSize = 64;
 /** For how long `list` reuses what it has read about the tasks that block others. */
 const blockerCacheMs = 1_000;
 
@@ -86,13 +87,13 @@ export class TaskAdmin {
   }
 
   async retryDead(options: DeadLetterSelection & RetryTaskOptions = {}): Promise<DeadLetterChanges> {
-    const given = checkOptions(options, 'retryDead', [...selectionOptionNames, 'steps']);
+    const given = checkOptions(options, 'retryDead', [...selectionOptionNames, 'steps'], selectionFilters);
     const steps = checkRetryStepsOption(given.steps);
     return changeDeadLetters(this.#kv, this.#layout, given, (id) => this.#retry(id, steps, isDead));
   }
 
   async discardDead(options: DeadLetterSelection = {}): Promise<DeadLetterChanges> {
-    const given = checkOptions(options, 'discardDead', selectionOptionNames);
+    const given = checkOptions(options, 'discardDead', selectionOptionNames, selectionFilters);
     return changeDeadLetters(this.#kv, this.#layout, given, (id) => discardTask(this.#kv, this.#layout, id, isDead));
   }
 
@@ -206,8 +207,7 @@ export class TaskAdmin {
 
   async reschedule(id: string, at: Date | number): Promise<boolean> {
     const layout = this.#layout;
-    const dueMs = checkTime(at);
-    warnOfDistantTime(this.#kv.clock, `the new time of the task ${layout.prefix}${id}`, at);
+    const dueMs = checkTime(this.#kv.clock, at, 'the new time of reschedule');
     const plan = ({ record, location }: LocatedTask): StateChangePlan => {
       if (location?.state !== 'delayed' || !hasNeverRun(location.queueEntry, record.header)) return false;
       if (location.key === timedKey(layout.delayed, dueMs, id)) return true;
@@ -275,11 +275,12 @@ export class TaskAdmin {
 
   async *#scanIndexes(state: TaskState, scan: IndexScan): AsyncGenerator<ListedTask> {
     const { clock } = this.#kv;
-    let [blockers, createdMs] = [new BlockerFinder(this.#kv), clock.nowMs()];
+    const reader = createBatchedReader(this.#kv);
+    let [blockers, createdMs] = [new BlockerFinder(reader), clock.nowMs()];
     const describe = (page: readonly Entry[], source: TaskIndexName): Promise<ListedTask[]> => {
       if (clock.nowMs() - createdMs > blockerCacheMs)
-        [blockers, createdMs] = [new BlockerFinder(this.#kv), clock.nowMs()];
-      return this.#describePage(page, source, state, blockers);
+        [blockers, createdMs] = [new BlockerFinder(reader), clock.nowMs()];
+      return this.#describePage(reader, page, source, state, blockers);
     };
     for (const source of indexesForState(state)) {
       let page: Entry[] = [];
@@ -300,6 +301,7 @@ export class TaskAdmin {
   }
 
   async #describePage(
+    reader: TaskReader,
     page: readonly Entry[],
     source: TaskIndexName,
     state: TaskState,
@@ -307,13 +309,14 @@ export class TaskAdmin {
   ): Promise<ListedTask[]> {
     const layout = this.#layout;
     const describe = async (entry: Entry): Promise<ListedTask[]> => {
-      const location = source === 'ended' ? undefined : await findLocation(this.#kv, layout, source, entry);
-      if (state !== (location === undefined ? entry.text() : location.isStuck ? 'stuck' : source)) return [];
+      const location = source === 'ended' ? undefined : await findLocation(reader, layout, source, entry);
+      if (state !== (location === undefined ? parseIndexValue(entry).outcome : location.isStuck ? 'stuck' : source))
+        return [];
       const id = location?.queueEntry.id ?? parseTimedKey(layout.ended, entry.keyText).id;
-      const record = await this.#kv.get(layout.recordPrefix + id);
+      const record = await reader.get(layout.recordPrefix + id);
       if (record === undefined) return [];
       const found = { record: parseTaskRecord(record), location: location };
-      return [{ key: entry.keyText, status: await readStatus(this.#kv, layout, id, found, blockers) }];
+      return [{ key: entry.keyText, status: await readStatus(reader, layout, id, found, blockers) }];
     };
     return (await Promise.all(page.map(describe))).flat();
   }

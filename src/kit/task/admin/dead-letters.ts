@@ -3,8 +3,9 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import { checkFunction, checkInteger, checkName, checkOptions } from '../../common/arguments.js';
+import { createBatchedReader, type BatchSource } from './batched-reader.js';
 import type { TaskKeys } from '../stored/layout.js';
-import { findLocation, buildStatus, type TaskReader } from '../stored/locate.js';
+import { findLocation, buildStatus } from '../stored/locate.js';
 import { parseTaskRecord } from '../stored/records.js';
 import type {
   DeadLetterChanges,
@@ -19,9 +20,10 @@ const concurrentRequestsMax = 32;
 const reportedRefusalsMax = 100;
 
 export const selectionOptionNames = ['after', 'limit', 'where'] as const;
+export const selectionFilters = { where: 'change every dead letter', limit: 'examine every dead letter' };
 
 export async function readDeadLetters(
-  kv: TaskReader,
+  kv: BatchSource,
   layout: TaskKeys,
   options: DeadLetterOptions,
 ): Promise<DeadLetterPage> {
@@ -31,10 +33,11 @@ export async function readDeadLetters(
   const entries = await kv.range({ prefix: layout.dead, after, limit: limit + 1 }).all();
   const page = entries.slice(0, limit);
   const tasks: TaskStatus[] = [];
+  const reader = createBatchedReader(kv);
   for (let at = 0; at < page.length; at += concurrentRequestsMax) {
     const described = page.slice(at, at + concurrentRequestsMax).map(async (entry) => {
-      const location = await findLocation(kv, layout, 'dead', entry);
-      const stored = await kv.get(layout.recordPrefix + location.queueEntry.id);
+      const location = await findLocation(reader, layout, 'dead', entry);
+      const stored = await reader.get(layout.recordPrefix + location.queueEntry.id);
       const record = stored && parseTaskRecord(stored);
       return record?.header.outcome === 'dead' ? [buildStatus(location.queueEntry.id, record, location)] : [];
     });
@@ -45,7 +48,7 @@ export async function readDeadLetters(
 
 /** `change` returns whether it changed the task. If it fails with CONFLICT, that task counts as refused. */
 export async function changeDeadLetters(
-  kv: TaskReader,
+  kv: BatchSource,
   layout: TaskKeys,
   { after, limit = Number.MAX_SAFE_INTEGER, where = () => true }: DeadLetterSelection,
   change: (id: string) => Promise<boolean>,

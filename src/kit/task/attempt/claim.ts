@@ -125,6 +125,8 @@ export class Claim {
   record: TaskRecord;
   isCancelled: boolean;
   isLost = false;
+  /** How many claims in a row have ended in conflicts, since a step last finished. */
+  conflictDelays: number;
   /** The task has left this worker to wait. */
   isSuspended = false;
   /** The claim has only shown that the task cannot go on here, so it does not count towards `starts`. */
@@ -163,6 +165,7 @@ export class Claim {
     this.#inputEnvelope = envelope;
     this.#payload = record.payload;
     this.queueEntry = queueEntry;
+    this.conflictDelays = queueEntry.conflictDelays ?? 0;
     this.revision = revision;
     this.record = { ...record.header, waitingFor: undefined, relativeDelay: undefined };
     this.journal = new Journal(record.header);
@@ -292,6 +295,7 @@ export class Claim {
     const write = { compare: [...compare, ...extra.compare], success: [commitMarker, ...extra.success] };
     if (!(await this.#commit({ ...write, draftCommit, failsIfCancelled, commitMarker }))) return false;
     this.journal.add(header, payload);
+    this.conflictDelays = 0;
     return true;
   }
 
@@ -414,6 +418,12 @@ export class Claim {
     );
   }
 
+  /** Like `retryLater`, after conflicts. A saga that is stuck stays so. */
+  async retryAfterConflicts(delayMs: number, error: TaskFailure, isCounted: boolean, isStuck: boolean): Promise<void> {
+    const next = { ...this.#nextQueueEntry(isCounted), conflictDelays: this.conflictDelays + 1 };
+    await this.#retryAfterError(isStuck ? { ...next, stuckAt: this.journal.length } : next, error, delayMs);
+  }
+
   /** Leaves a task that this worker cannot run to the others, without counting the attempt. */
   async decline(error: TaskFailure, isStuck: boolean): Promise<void> {
     const next = this.#nextQueueEntry(false);
@@ -468,6 +478,7 @@ export class Claim {
       code,
       isResumed: true,
       isOrphan: undefined,
+      conflictDelays: undefined,
       declinedBy: undefined,
       awaitsChildren: undefined,
     };
@@ -491,7 +502,7 @@ export class Claim {
   ): Promise<OrderingKeyRelease> {
     const parent = this.#parent;
     if (parent === undefined) return noParentReport;
-    const outcome = { header: buildOutcome(state, error), payload };
+    const outcome = { header: buildOutcome(state, { ...this.record, error }), payload };
     return this.withRetries(() => planReportToParent(this.#queue.kv, parent, this.queueEntry.id, outcome));
   }
 

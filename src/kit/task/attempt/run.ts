@@ -8,8 +8,11 @@ import { requireScopeControl, type DetachedCommit } from '../../../client/intern
 import { backoffMs, sleepUnlessAborted } from '../../common/backoff.js';
 import { deriveIdsFrom } from '../../common/ids.js';
 import { kitLimits } from '../../common/limits.js';
-import { interruptedError } from '../stored/errors.js';
+import { interruptedError, RepeatedConflicts } from '../stored/errors.js';
 import type { QueueContext } from '../queue/settings.js';
+
+/** How many times user code runs in a row if what it has read changes or is compacted. */
+const runsMax = 5;
 
 /**
  * Counts the calls of user code that have not returned. While there are any, the task counts against the
@@ -107,7 +110,11 @@ export class HandlerRun {
     };
     try {
       this.throwIfAborted();
-      return await this.#queue.kv.transact(call, { timeoutMs: kitLimits.delayMsMax, signal: this.signal });
+      return await this.#queue.kv.transact(call, {
+        timeoutMs: kitLimits.delayMsMax,
+        signal: this.signal,
+        attemptsMax: runsMax,
+      });
     } catch (error) {
       this.throwIfAborted();
       throw error;
@@ -115,8 +122,8 @@ export class HandlerRun {
   }
 
   /**
-   * Calls `fn` and commits its draft, repeatedly until `commit` returns true. Conflicts are not attempts: only
-   * the timeout ends them. The timer is paused during a commit, so a run that committed is never late.
+   * Calls `fn` and commits its draft, again after a conflict. After a few of those, it throws
+   * `RepeatedConflicts`. The timer is paused during a commit, so a run that committed is never late.
    */
   async retryUntilCommitted<T>(
     id: string,
@@ -129,8 +136,9 @@ export class HandlerRun {
       this.throwIfAborted();
       this.stopTimer();
       if (await commit(result, draftCommit, canConflict)) return;
+      if (conflicts === runsMax) throw new RepeatedConflicts(this.#label, runsMax);
       this.#resumeTimer(`; keys that it read through tx were changed by others ${conflicts} times`);
-      await sleepUnlessAborted(clock, clock.random() * backoffMs(clock, conflicts, 2, 200), this.signal);
+      await sleepUnlessAborted(clock, clock.random() * backoffMs(clock, conflicts, 10, 200), this.signal);
     }
   }
 

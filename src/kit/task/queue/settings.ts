@@ -1,12 +1,11 @@
 // Validates the options of a task, and bundles what all parts of one queue share.
 
 import type { Kvorum } from '../../../client/index.js';
-import { describeArgument, invalidArgumentError } from '../../../client/internal.js';
 import { checkInteger, checkKeepMs } from '../../common/arguments.js';
 import type { ClusterClock } from '../../common/cluster-clock.js';
 import { kitLimits } from '../../common/limits.js';
 import type { ValueSerializer } from '../../common/values.js';
-import { timeMsMax, type TaskKeys } from '../stored/layout.js';
+import type { TaskKeys } from '../stored/layout.js';
 import type { RetryOptions, WorkOptions } from '../types.js';
 
 export type RetrySettings = Readonly<Record<keyof RetryOptions, number>>;
@@ -47,13 +46,4 @@ export function parseWorkOptions({ parallel = 1, ttlMs = 10_000 }: WorkOptions):
 
 export function checkCodeVersion(code: unknown = 1): number {
   return checkInteger(code, 'code', 1, 1_000_000_000);
-}
-
-/** Validates the time of a task, and returns it in whole Unix milliseconds. */
-export function checkTime(at: unknown): number {
-  const timeMs = at instanceof Date ? at.getTime() : at;
-  if (typeof timeMs === 'number' && timeMs >= 0 && timeMs <= timeMsMax) return Math.ceil(timeMs);
-  throw invalidArgumentError(
-    `at must be a date or Unix milliseconds, 0 .. ${timeMsMax}, not ${describeArgument(timeMs)}`,
-  );
 }

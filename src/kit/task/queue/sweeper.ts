@@ -1,8 +1,8 @@
 // Deletes the records of tasks and of `once` calls that ended more than `keepMs` ago.
 
-import type { Kvorum } from '../../../client/index.js';
+import type { Entry, Kvorum } from '../../../client/index.js';
 import { ClusterClock } from '../../common/cluster-clock.js';
-import { prefixRangeEnd, parseTimedKey, timedKey, type TaskKeys } from '../stored/layout.js';
+import { parseTimedKey, timedKey, type TaskKeys } from '../stored/layout.js';
 import type { TaskRecord } from '../stored/records.js';
 
 /** One page of a range. */
@@ -24,11 +24,26 @@ export function expiredIndexKey(
   return timedKey(layout.ended, endedMs, id);
 }
 
+/**
+ * The value in that index for a record of `once`. Any process that shares the prefix sweeps it, so the value says how
+ * long the writer wants the record to be kept.
+ */
+export function encodeKeptIndexValue(keepMs: number): string {
+  return `succeeded ${keepMs}`;
+}
+
+/** Returns the outcome, and 0 for a record that leaves its retention to the sweeper. */
+export function parseIndexValue(entry: Entry): { outcome: string; keepMs: number } {
+  const [outcome = '', keepMs] = entry.text().split(' ');
+  return { outcome, keepMs: Number(keepMs) || 0 };
+}
+
 export class Sweeper {
   readonly #kv: Kvorum;
   readonly #layout: TaskKeys;
   readonly #keepMs: () => number;
-  #scanFromMs = 0;
+  /** The keys up to this one were deleted, or are kept for longer and wait for the next full scan. */
+  #lastKey: string | undefined;
   #nextFullRescanAtMs = 0;
 
   constructor(kv: Kvorum, layout: TaskKeys, keepMs: () => number) {
@@ -42,24 +57,21 @@ export class Sweeper {
     const { ended, recordPrefix } = this.#layout;
     const { clock } = this.#kv;
     if (clock.nowMs() >= this.#nextFullRescanAtMs)
-      [this.#scanFromMs, this.#nextFullRescanAtMs] = [0, clock.nowMs() + fullRescanIntervalMs];
+      [this.#lastKey, this.#nextFullRescanAtMs] = [undefined, clock.nowMs() + fullRescanIntervalMs];
     const time = ClusterClock.forClient(this.#kv);
     await time.sync();
-    const expiredAtMs = time.bounds().earlierMs - this.#keepMs();
-    const page = {
-      start: timedKey(ended, this.#scanFromMs),
-      end: prefixRangeEnd(ended),
-      limit: batchSize,
-      keysOnly: true,
-    };
-    const expired: { readonly key: string; readonly id: string; readonly timeMs: number }[] = [];
-    let [nextMs, bytes] = [Infinity, 0];
-    for await (const { keyText: key } of this.#kv.range(page)) {
+    const nowMs = time.bounds().earlierMs;
+    const expiredAtMs = nowMs - this.#keepMs();
+    const expired: { readonly key: string; readonly id: string }[] = [];
+    let [nextMs, bytes, count, lastKey] = [Infinity, 0, 0, this.#lastKey];
+    for await (const entry of this.#kv.range({ prefix: ended, after: lastKey, limit: batchSize })) {
+      const key = entry.keyText;
       const { id, timeMs } = parseTimedKey(ended, key);
       // The transaction names each key several times, so their total size must stay well below its limit.
       const isIncluded = timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000;
-      if (isIncluded) expired.push({ key, id, timeMs });
-      if (isIncluded && expired.length < batchSize) continue;
+      if (isIncluded) lastKey = key;
+      if (isIncluded && timeMs + parseIndexValue(entry).keepMs <= nowMs) expired.push({ key, id });
+      if (isIncluded && ++count < batchSize) continue;
       nextMs = timeMs;
       break;
     }
@@ -70,8 +82,8 @@ export class Sweeper {
         success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: recordPrefix + id }]),
       });
       if (!succeeded) return waitMsMin;
-      this.#scanFromMs = expired.at(-1)?.timeMs ?? 0;
     }
+    this.#lastKey = lastKey;
     if (nextMs <= expiredAtMs) return 0;
     // Wait at most `keepMs`, because a record that is written from now on can expire that soon.
     return Math.min(Math.max(nextMs - expiredAtMs, waitMsMin), waitMsMax, this.#keepMs());

@@ -14,7 +14,7 @@ import { childIds } from '../stored/child-records.js';
 import type { ParentWakeRecord } from '../stored/child-report.js';
 import type { Claim } from '../attempt/claim.js';
 import { taskFormatVersion, wrapInEnvelope } from '../stored/envelope.js';
-import { rethrowAsFatal, JournalMismatch } from '../stored/errors.js';
+import { droppedResultError, rethrowAsFatal, JournalMismatch } from '../stored/errors.js';
 import { findDependentHolder } from './key-cycles.js';
 import { timedKey } from '../stored/layout.js';
 import { parseCounter } from '../stored/mailbox.js';
@@ -275,10 +275,16 @@ function encodeOutcomes(outcomes: readonly RecordedOutcome[]): Uint8Array {
 function decodeOutcomes({ layout, outputFormat }: QueueContext, stepId: string, recorded: Uint8Array): unknown[] {
   try {
     return (schemalessSerializer.decode(stepId, recorded) as RecordedOutcome[]).map(
-      ({ result = noPayload, ...outcome }) =>
-        outcome.state === 'succeeded'
-          ? { ...outcome, result: outputFormat.decode(layout.prefix + outcome.id, toBytes(result)) }
-          : outcome,
+      ({ result = noPayload, isResultDropped, ...outcome }) => {
+        if (outcome.state !== 'succeeded') return outcome;
+        if (isResultDropped !== true)
+          return { ...outcome, result: outputFormat.decode(layout.prefix + outcome.id, toBytes(result)) };
+        // A parent that only waits for its children is not affected.
+        const get = (): never => {
+          throw droppedResultError(layout.prefix, outcome.id, 'its status has the reason');
+        };
+        return Object.defineProperty(outcome, 'result', { get });
+      },
     );
   } catch (error) {
     throw JournalMismatch.causedBy(error);

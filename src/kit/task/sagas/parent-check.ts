@@ -56,7 +56,7 @@ export async function storeUnreportedOutcomes(
     const state = record === undefined ? 'missing' : record.header.outcome;
     if (state === undefined) return;
     const payload = (state === 'succeeded' ? record?.payload : undefined) ?? noPayload;
-    await store(buildStoreOutcomeStep(mailbox, id, { header: buildOutcome(state, record?.header.error), payload }, []));
+    await store(buildStoreOutcomeStep(mailbox, id, { header: buildOutcome(state, record?.header), payload }, []));
   });
 }
 

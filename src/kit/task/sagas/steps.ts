@@ -74,8 +74,10 @@ export class StepRunner {
     };
     return {
       step: (name, definition) => call(name, () => defineStep(definition as StepDefinition<unknown>)),
-      sleep: (name, duration) => call(name, (isRecorded) => defineSleep(duration, isRecorded)),
-      receive: (name, options) => call(name, (isRecorded) => defineReceive(options, isRecorded)),
+      sleep: (name, duration) =>
+        call(name, (isRecorded) => defineSleep(this.#host.queue.kv.clock, duration, isRecorded)),
+      receive: (name, options) =>
+        call(name, (isRecorded) => defineReceive(this.#host.queue.kv.clock, options, isRecorded)),
       children: (name, task, inputs, options) =>
         call(
           name,

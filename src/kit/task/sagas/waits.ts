@@ -1,10 +1,10 @@
 // Implements `ctx.sleep` and `ctx.receive`. Each checks its condition, and either records its result like any step
 // or suspends the task. Being woken proves nothing: the handler is replayed, and the condition is checked again.
 
-import type { StandardSchema } from '../../../client/index.js';
+import type { Kvorum, StandardSchema } from '../../../client/index.js';
 import { describeArgument, invalidArgumentError } from '../../../client/internal.js';
 import { sleepUnlessAborted } from '../../common/backoff.js';
-import { checkInteger, checkOptions } from '../../common/arguments.js';
+import { checkOptions } from '../../common/arguments.js';
 import { clockErrorMsMax } from '../../common/cluster-clock.js';
 import { toErrorRecord } from '../../common/errors.js';
 import { schemalessSerializer } from '../../common/values.js';
@@ -13,11 +13,9 @@ import { JournalMismatch } from '../stored/errors.js';
 import { buildRemoveMessageSteps, planRejection, readNextMessage } from '../stored/messages.js';
 import { noPayload, type StepFunctionNames, type TaskFailure } from '../stored/records.js';
 import type { HandlerRun } from '../attempt/run.js';
-import { warnOfDistantTime } from '../queue/distant-times.js';
-import { checkTime, type QueueContext } from '../queue/settings.js';
+import { checkDuration, checkTime } from '../queue/times.js';
+import type { QueueContext } from '../queue/settings.js';
 import type { ReceiveOptions, TaskWait } from '../types.js';
-
-const waitMsMax = 36_500 * 86_400_000;
 
 /** The step that a handler has reached, and what it needs to run. */
 export interface StepEnvironment {
@@ -43,15 +41,13 @@ export interface WaitDefinition {
  * `isRecorded`, here and in the other definitions: the journal has this wait, so its arguments no longer matter. They
  * are not validated, because one that is computed from the time may have become invalid.
  */
-export function defineSleep(duration: unknown, isRecorded: boolean): WaitDefinition {
-  const deadline = isRecorded ? (nowMs: number) => nowMs : parseSleepDuration(duration);
+export function defineSleep(clock: Kvorum['clock'], duration: unknown, isRecorded: boolean): WaitDefinition {
+  const deadline = isRecorded ? (nowMs: number) => nowMs : parseSleepDuration(clock, duration);
   return {
     kind: 'sleep',
     decode: () => undefined,
     async execute(site) {
       const { claim, stepIndex, stepName } = site;
-      if (!isRecorded && duration instanceof Date)
-        warnOfDistantTime(site.queue.kv.clock, `the end of the sleep ${JSON.stringify(stepName)}`, duration);
       const wait = await resumeOrCreateWait(site, 'sleep', deadline, claim.journal.interruptedWaitAt(stepIndex));
       const relativeDelay = typeof duration === 'number' ? { sinceMs: wait.sinceMs, untilMs: wait.untilMs } : undefined;
       if (await hasExpired(site, wait))
@@ -62,20 +58,20 @@ export function defineSleep(duration: unknown, isRecorded: boolean): WaitDefinit
 }
 
 /** Returns the function that gives the end of the sleep. A negative duration, like a past date, ends it at once. */
-function parseSleepDuration(duration: unknown): (nowMs: number) => number {
+function parseSleepDuration(clock: Kvorum['clock'], duration: unknown): (nowMs: number) => number {
   if (duration instanceof Date) {
-    const untilMs = duration.getTime() < 0 ? 0 : checkTime(duration);
+    const untilMs = duration.getTime() < 0 ? 0 : checkTime(clock, duration, 'the date of sleep');
     return () => untilMs;
   }
-  const ms = typeof duration === 'number' && duration < 0 ? 0 : checkDuration(duration, 'the duration of sleep');
+  const ms = typeof duration === 'number' && duration < 0 ? 0 : checkDuration(clock, duration, 'the duration of sleep');
   return (nowMs) => nowMs + ms;
 }
 
-export function defineReceive(options: ReceiveOptions, isRecorded: boolean): WaitDefinition {
+export function defineReceive(clock: Kvorum['clock'], options: ReceiveOptions, isRecorded: boolean): WaitDefinition {
   const { schema, timeoutMs } = isRecorded
     ? { ...options }
     : checkOptions(options ?? {}, 'receive', ['schema', 'timeoutMs']);
-  const ms = isRecorded ? 0 : checkDuration(timeoutMs, 'timeoutMs of receive');
+  const ms = isRecorded ? 0 : checkDuration(clock, timeoutMs, 'timeoutMs of receive');
   if (
     schema !== undefined &&
     typeof (schema as Partial<StandardSchema> | null)?.['~standard']?.validate !== 'function'
@@ -171,8 +167,4 @@ async function hasExpired(
   await sleepUnlessAborted(queue.kv.clock, leftMs, handlerRun.signal);
   handlerRun.throwIfAborted();
   return true;
-}
-
-function checkDuration(value: unknown, what: string): number {
-  return checkInteger(typeof value === 'number' ? Math.ceil(value) : value, what, 0, waitMsMax);
 }

@@ -55,8 +55,10 @@ export async function defineSchedule(queue: QueueContext, name: string, options:
     const keepsInput = old?.hash === definition.hash && hasSameVersion(stored?.payload, payload);
     if (keepsTiming && keepsInput && old.code === codeVersion) return mayHaveChanged;
     const fired = readFiredTimes(old ?? {});
-    // A deployment that only changes the input must not skip a time that is due.
-    const nextMs = keepsTiming ? old.nextMs : nextUnfiredMs(fired, timing, clusterClock.wallMs());
+    const nowMs = clusterClock.wallMs();
+    // A time that is due still fires, whatever a deployment changes.
+    const keepsNextTime = old !== undefined && (keepsTiming || old.nextMs <= nowMs);
+    const nextMs = keepsNextTime ? old.nextMs : nextUnfiredMs(fired, timing, nowMs);
     const header = {
       ...definition,
       nextMs,

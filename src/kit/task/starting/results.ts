@@ -7,7 +7,7 @@ import { checkOptions } from '../../common/arguments.js';
 import { isTransient } from '../../common/commit.js';
 import { summarizeError } from '../../common/errors.js';
 import { Wakeup } from '../../common/wakeup.js';
-import { TaskError } from '../stored/errors.js';
+import { droppedResultError, TaskError } from '../stored/errors.js';
 import { parseTimedKey } from '../stored/layout.js';
 import { watchKeys } from '../queue/notifications.js';
 import { parseTaskRecord } from '../stored/records.js';
@@ -68,6 +68,8 @@ export class ResultWaiters {
       );
       if (typeof entry === 'object') {
         const { header, payload } = parseTaskRecord(entry);
+        if (header.outcome === 'succeeded' && header.droppedResult !== undefined)
+          throw droppedResultError(layout.prefix, id, header.droppedResult);
         if (header.outcome === 'succeeded') return outputFormat.decode(entry.keyText, payload);
         if (header.outcome !== undefined)
           throw new TaskError(layout.prefix, id, header.outcome, header.error && summarizeError(header.error));

@@ -10,13 +10,13 @@ import { fingerprint, newId, waitForStableIds } from '../../common/ids.js';
 import { kitLimits } from '../../common/limits.js';
 import type { StoredTrace } from '../../common/trace-context.js';
 import { traceCreation, type TraceSource } from '../../common/tracer.js';
-import { warnOfDistantTime } from '../queue/distant-times.js';
 import { longestKeepMs, readWorkers } from '../queue/queue-workers.js';
 import { buildMoveToDelayed, buildMoveToReady } from '../stored/moves.js';
 import { encodeStoredRecord, parseTaskRecord } from '../stored/records.js';
-import { checkTime, type QueueContext } from '../queue/settings.js';
+import type { QueueContext } from '../queue/settings.js';
 import { checkNoFutureRevisionStamps } from '../queue/stamps.js';
 import { expiredIndexKey } from '../queue/sweeper.js';
+import { checkTime } from '../queue/times.js';
 import type { StartOptions } from '../types.js';
 
 export interface NewTask {
@@ -54,8 +54,7 @@ export class TaskStarter {
     const { kv, layout, inputFormat } = this.#queue;
     const given = checkOptions(options, 'start', ['id', 'key', 'at']);
     const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
-    const dueMs = given.at === undefined ? undefined : checkTime(given.at);
-    if (given.at !== undefined) warnOfDistantTime(kv.clock, `at of the task ${layout.prefix}${id}`, given.at);
+    const dueMs = given.at === undefined ? undefined : checkTime(kv.clock, given.at, 'at');
     return {
       id,
       key: given.key === undefined ? undefined : checkName(given.key, 'key'),

@@ -3,13 +3,19 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry, Kvorum, Step } from '../../../client/index.js';
-import { summarizeError, type ErrorRecord } from '../../common/errors.js';
+import { summarizeError } from '../../common/errors.js';
 import { parseRecord } from '../../common/json-record.js';
 import type { ParentLink } from './envelope.js';
 import { TaskKeys } from './layout.js';
 import { Mailbox } from './mailbox.js';
 import { buildReturnToReady, type OrderingKeyRelease } from './moves.js';
-import { encodeStoredRecord, type StoredOutcome, type StoredRecord, type TaskQueueEntry } from './records.js';
+import {
+  encodeStoredRecord,
+  type StoredOutcome,
+  type StoredRecord,
+  type TaskQueueEntry,
+  type TaskRecord,
+} from './records.js';
 
 /** The value of c/wake. Each suspension rewrites it, so that a child need not read its parent's record. */
 export interface ParentWakeRecord {
@@ -29,9 +35,13 @@ export function parseWakeRecord(entry: Entry): ParentWakeRecord {
   return parseRecord(entry, 'the state of a waiting task', { idPrefix: 'string', key: 'string', ticket: 'string' });
 }
 
-export function buildOutcome(state: StoredOutcome['state'], error: ErrorRecord | undefined): StoredOutcome {
+export function buildOutcome(
+  state: StoredOutcome['state'],
+  { error, droppedResult }: Pick<TaskRecord, 'error' | 'droppedResult'> = {},
+): StoredOutcome {
   const message = error?.message.slice(0, errorCharactersMax).replace(/\p{Surrogate}$/u, '') ?? '';
-  return { state, error: error && summarizeError({ ...error, message }) };
+  const isResultDropped = state === 'succeeded' && droppedResult !== undefined;
+  return { state, error: error && summarizeError({ ...error, message }), ...(isResultDropped && { isResultDropped }) };
 }
 
 /** Stores a child's outcome, unless it has one: a child that died may be retried and end again. */

@@ -29,7 +29,7 @@ const yearMs = 365 * 86_400_000;
 
 /** The options of `Retry`. */
 export interface RetryErrorOptions {
-  /** The delay before the next attempt, from 0 to a year. */
+  /** The delay before the next attempt, up to a year. A fraction is rounded up, and a negative delay counts as 0. */
   readonly afterMs: number;
   readonly message?: string | undefined;
   readonly cause?: unknown;
@@ -52,8 +52,10 @@ export class Retry extends Error {
 
   constructor(options: RetryErrorOptions) {
     const { afterMs, message, cause } = checkOptions(options, 'Retry', ['afterMs', 'message', 'cause']);
-    super(message ?? `the handler asked for a retry after ${afterMs} ms`, cause === undefined ? {} : { cause });
-    this.afterMs = checkInteger(afterMs, 'afterMs', 0, yearMs);
+    const wholeMs = typeof afterMs === 'number' ? Math.max(0, Math.ceil(afterMs)) : afterMs;
+    const delayMs = checkInteger(wholeMs, 'afterMs', 0, yearMs);
+    super(message ?? `the handler asked for a retry after ${delayMs} ms`, cause === undefined ? {} : { cause });
+    this.afterMs = delayMs;
     Object.defineProperty(this, retryBrandSymbol, { value: true });
   }
 }
@@ -92,6 +94,24 @@ export class JournalMismatch extends Error {
 
 /** The handler threw before it had passed the recorded steps, which need not mean that it does not fit them. */
 export class EarlyHandlerFailure extends JournalMismatch {}
+
+/** User code has run several times, and each time another client changed what it had read. */
+export class RepeatedConflicts extends Error {
+  override readonly name: string = 'RepeatedConflicts';
+  readonly code = 'CONFLICT';
+
+  constructor(what: string, runs: number) {
+    super(
+      `${what} ran ${runs} times, and each time a key that it read through tx changed before its commit; use tx.increment for a counter, read a busy key with kv.get if the commit need not depend on it, or give tasks that share a key the same ordering key`,
+    );
+  }
+}
+
+/** The error of reading the result of a task that has succeeded without storing it. */
+export function droppedResultError(prefix: string, id: string, reason: string): KvorumError {
+  const message = `task ${prefix}${id} has succeeded, but its result was not stored (${reason}); let the handler return nothing, or only plain data of at most 512 KiB`;
+  return new KvorumError('INVALID_VALUE', message, { details: { id, reason: 'droppedResult' } });
+}
 
 /** Turns the error of a check into one that is not retried, because the same code would fail it again. */
 export function rethrowAsFatal<T>(check: () => T): T {

@@ -202,6 +202,7 @@ export function buildStatus(
       ...(undoCause.step !== undefined && { step: undoCause.step }),
     },
     skipped,
+    droppedResult: record.outcome === 'succeeded' ? record.droppedResult : undefined,
     code: location && taskCodeVersion(stored, location.queueEntry),
   };
   return {

@@ -25,6 +25,8 @@ export interface TaskQueueEntry {
   readonly attempt?: number | undefined;
   /** How many times its worker died. */
   readonly deaths?: number | undefined;
+  /** How many claims in a row have ended in conflicts (`running/conflicts.ts`). */
+  readonly conflictDelays?: number | undefined;
   /** Its last claim ended in the worker's death. */
   readonly isOrphan?: boolean | undefined;
   /** It has been claimed before, so it may have a journal. */
@@ -77,10 +79,12 @@ export interface TaskRecord {
   /** The failure that began the undo. `error` is replaced if an undo fails. */
   readonly undoCause?: TaskFailure | undefined;
   readonly skipped?: SkippedSteps | undefined;
+  /** Why the handler's result could not be stored. The payload is then that of no result. */
+  readonly droppedResult?: string | undefined;
   readonly outcome?: Outcome | undefined;
   readonly endedMs?: number | undefined;
   readonly attempts?: number | undefined;
-  /** The `keepMs` of the worker that ended it. */
+  /** The `keepMs` of the worker that ended it, or of the `once` that wrote it. */
   readonly keepMs?: number | undefined;
 }
 
@@ -121,6 +125,7 @@ export interface StepTimes {
 export interface StoredOutcome {
   readonly state: Outcome | 'missing';
   readonly error?: ErrorRecord | undefined;
+  readonly isResultDropped?: true | undefined;
 }
 
 /** A step in the history of a saga. The payload of a `done` step is its result. */

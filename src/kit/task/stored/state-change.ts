@@ -113,7 +113,7 @@ export async function planTaskEnd(
   const { envelope } = unwrapEnvelope(record);
   const parent = envelope?.parent;
   const release = await planOrderingKeyRelease(kv, layout, queueEntry);
-  const ended = { header: buildOutcome(outcome, record.header.error), payload: noPayload };
+  const ended = { header: buildOutcome(outcome, record.header), payload: noPayload };
   const report = parent === undefined ? noParentReport : await planReportToParent(kv, parent, queueEntry.id, ended);
   const success: Step[] = [
     { delete: key },
