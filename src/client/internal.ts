@@ -18,7 +18,7 @@ export {
   checkTtl,
 } from './arguments.js';
 export { formatKey } from './calls/call-errors.js';
-export { rejectExtraArguments } from './calls/extra-arguments.js';
+export { checkArgumentCount, rejectExtraArguments } from './calls/extra-arguments.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './keys/version-header.js';

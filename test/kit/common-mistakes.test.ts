@@ -233,3 +233,19 @@ test('once keeps an id for as long as its writer asked, whatever another process
     await cluster.advance(100);
     expect(await ids()).toEqual(['last']);
   }));
+
+const withExtra = (fn: (...args: never[]) => unknown, ...args: unknown[]) => fn(...(args as never[]));
+
+test.for<[string, (kv: Kvorum) => unknown]>([
+  ['task', (kv) => withExtra(task, kv, 'a/', { input: z.string() }, vi.fn())],
+  ['list', (kv) => withExtra(eventsOf(kv).tasks('a').list, 'dead', { key: 'a' })],
+  ['pause', (kv) => withExtra(eventsOf(kv).tasks('a').pause, 'tenant')],
+  ['result', (kv) => withExtra(jobsOf(kv).handle('a').result, {}, vi.fn())],
+  ['cancel', (kv) => withExtra(jobsOf(kv).handle('a').cancel, { ifState: 'ready' })],
+  ['publish', (kv) => withExtra(eventsOf(kv).publish, { type: 'Noted', data: '' }, { expected: 0 })],
+  ['publish', (kv) => kv.transact((tx) => withExtra(eventsOf(kv).in(tx).publish, { type: 'Noted', data: '' }, {}))],
+  ['erase', (kv) => withExtra(eventsOf(kv).erase, 'a', { from: 3 })],
+  ['discover', (kv) => withExtra(service(kv, 'api/').discover, {}, vi.fn())],
+])('an argument that would be ignored is refused: %s (%#)', ([name, call]) =>
+  withCluster((kv) => expect(async () => call(kv)).rejects.toThrow(new RegExp(`^${name} (takes|does not take) `))),
+);

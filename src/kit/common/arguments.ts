@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { copyOptions, describeArgument, invalidArgumentError } from '../../client/internal.js';
+import { checkArgumentCount, copyOptions, describeArgument, invalidArgumentError } from '../../client/internal.js';
 import { kitLimits } from './limits.js';
 
 const loneSurrogatePattern = /\p{Surrogate}/u;
@@ -70,6 +70,22 @@ const adviceByForeignOption = new Map([
 
 function adviseOnForeignOption(call: string, name: string): string | undefined {
   return adviceByForeignOption.get(`${call} ${name}`);
+}
+
+/**
+ * Makes an asynchronous function reject arguments beyond `count`, which it would ignore. It is cheaper than
+ * `rejectExtraArguments`, and serves the objects that are created for each task or transaction.
+ */
+export function takingAtMost<Fn extends (...args: never[]) => Promise<unknown>>(
+  name: string,
+  count: number,
+  fn: Fn,
+): Fn {
+  const checked = async (args: never[]): Promise<unknown> => {
+    checkArgumentCount(name, count, args);
+    return fn(...args);
+  };
+  return ((...args: never[]) => (args.length > count ? checked(args) : fn(...args))) as Fn;
 }
 
 export function checkInteger(value: unknown, what: string, min: number, max: number): number {

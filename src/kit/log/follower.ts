@@ -4,7 +4,13 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { CallOptions } from '../../client/index.js';
-import { describeArgument, invalidArgumentError, checkSignal, checkTimeout } from '../../client/internal.js';
+import {
+  describeArgument,
+  invalidArgumentError,
+  checkSignal,
+  checkTimeout,
+  rejectExtraArguments,
+} from '../../client/internal.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
 import { singleKeyRange, waitForChange } from '../common/changes.js';
@@ -302,3 +308,5 @@ function isUnrecoverable(error: unknown): boolean {
 function closedError(): KvorumError {
   return new KvorumError('CLOSED', 'the follower was closed');
 }
+
+rejectExtraArguments<Follower>(LogFollower.prototype, { reached: 2, skip: 1 });

@@ -2,8 +2,15 @@
 // delegates to the module that implements it.
 
 import type { Kvorum } from '../../client/index.js';
-import { checkTimeout } from '../../client/internal.js';
-import { checkFunction, checkKeepMs, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
+import { checkArgumentCount, checkTimeout, rejectExtraArguments } from '../../client/internal.js';
+import {
+  checkFunction,
+  checkKeepMs,
+  checkOptions,
+  checkPrefix,
+  checkClient,
+  takingAtMost,
+} from '../common/arguments.js';
 import type { HandlerContext } from '../common/context.js';
 import { forgetFollower } from './cursors.js';
 import { finish, finishInScope } from './finish.js';
@@ -42,6 +49,8 @@ export function log<Schemas extends EventSchemas>(
   schemas: Schemas,
   options: LogOptions = {},
 ): Log<Schemas> {
+  // eslint-disable-next-line prefer-rest-params
+  checkArgumentCount('log', 4, arguments, true);
   checkClient(kv, 'log');
   const keys = new LogKeys(checkPrefix(prefix));
   const { codec, keepMs } = checkOptions(options, 'log', ['codec', 'keepMs']);
@@ -52,7 +61,7 @@ export function log<Schemas extends EventSchemas>(
 /** Binds the methods of a log to validated settings. */
 export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Schemas> {
   const { kv, keys } = store;
-  return {
+  const methods: Log<Schemas> = {
     prefix: keys.prefix,
     publish: (event) => publish(store, event),
     append: (stream, events, given) => append(store, stream, events, given),
@@ -63,14 +72,23 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
     setRetention: (retentionMs) => setRetention(store, retentionMs),
     forget: async (name) => forgetFollower(kv, keys.cursorKey(checkFollowerName(name))),
     in: (tx) => ({
-      publish: (event) => publishInScope(store, tx, event),
-      append: (stream, events, given) => appendInScope(store, tx, stream, events, given),
-      finish: (stream, given) => finishInScope(store, tx, stream, given),
+      publish(...given) {
+        checkArgumentCount('publish', 1, given, true);
+        return publishInScope(store, tx, given[0]);
+      },
+      append: takingAtMost('append', 3, (stream, events, given) => appendInScope(store, tx, stream, events, given)),
+      finish: takingAtMost('finish', 2, (stream, given) => finishInScope(store, tx, stream, given)),
     }),
     follow: (name, handlers, given = {}) => startFollower(store, name, handlers, given),
     on: (name, handlers, given = {}) => new LogSubscription(store, name, handlers, given),
     tasks: <Result>(name: string) => createEventTasksApi(store, name) as EventTasks<Result>,
   };
+  rejectExtraArguments<Log<Schemas>>(
+    methods,
+    { publish: 1, append: 3, erase: 1, finish: 2, retention: 0, setRetention: 1, forget: 1 },
+    { read: 2, in: 1, follow: 3, on: 3, tasks: 1 },
+  );
+  return methods;
 }
 
 async function setRetention(store: LogStore, retentionMs: number): Promise<void> {

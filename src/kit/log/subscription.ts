@@ -63,16 +63,16 @@ export function createEventTasksApi(store: LogStore, name: string): EventTasks {
   const tasks = openEventTaskQueue(store, name, {}, () => false);
   return {
     prefix: tasks.prefix,
-    handle: (id) => tasks.handle(id),
-    list: (state) => tasks.list(state),
-    counts: () => tasks.counts(),
-    limit: (limits) => tasks.limit(limits),
-    limits: () => tasks.limits(),
-    pause: () => tasks.pause(),
-    resume: () => tasks.resume(),
-    deadLetters: (options) => tasks.deadLetters(options),
-    retryDead: (options) => tasks.retryDead(options),
-    discardDead: (options) => tasks.discardDead(options),
+    handle: tasks.handle.bind(tasks),
+    list: tasks.list.bind(tasks),
+    counts: tasks.counts.bind(tasks),
+    limit: tasks.limit.bind(tasks),
+    limits: tasks.limits.bind(tasks),
+    pause: tasks.pause.bind(tasks),
+    resume: tasks.resume.bind(tasks),
+    deadLetters: tasks.deadLetters.bind(tasks),
+    retryDead: tasks.retryDead.bind(tasks),
+    discardDead: tasks.discardDead.bind(tasks),
   };
 }
 

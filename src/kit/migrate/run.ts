@@ -12,7 +12,7 @@ import {
   remainingRange,
   toRangeSelection,
 } from '../../client/internal.js';
-import { checkFunction, checkOptions } from '../common/arguments.js';
+import { checkFunction, checkOptions, takingAtMost } from '../common/arguments.js';
 import { ForwardingScope } from '../common/forwarding-scope.js';
 import { deriveIdsFrom } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
@@ -121,7 +121,13 @@ export class MigrationRun {
         throw error;
       }
     };
-    await this.#migration.up({ tx, id, attempt: ++this.#attemptCount, signal: this.#options.signal, each });
+    await this.#migration.up({
+      tx,
+      id,
+      attempt: ++this.#attemptCount,
+      signal: this.#options.signal,
+      each: takingAtMost('each', 2, each),
+    });
     if (this.#isInsideEachCall)
       throw invalidArgumentError(
         `the migration ${this.#migration.id} returned while each() was still running; await the call to each()`,

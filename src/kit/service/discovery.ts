@@ -5,7 +5,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Watch, WatchBatch, WatchStatus } from '../../client/index.js';
-import { platform } from '../../client/internal.js';
+import { platform, rejectExtraArguments } from '../../client/internal.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { kitLimits } from '../common/limits.js';
 import { parseInstance } from './layout.js';
@@ -167,3 +167,5 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     this.#waiters.clear();
   }
 }
+
+rejectExtraArguments<Discovery<unknown>>(ServiceDiscovery.prototype, {}, { pick: 0, changes: 0 });

@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
-import { invalidArgumentError, checkTtl } from '../../client/internal.js';
+import { checkArgumentCount, invalidArgumentError, checkTtl, rejectExtraArguments } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
 import { toErrorRecord } from '../common/errors.js';
 import { randomId } from '../common/ids.js';
@@ -27,9 +27,11 @@ const metaBytesMax = 65_536;
  * ```
  */
 export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Meta> {
+  // eslint-disable-next-line prefer-rest-params
+  checkArgumentCount('service', 2, arguments, true);
   checkClient(kv, 'service');
   checkPrefix(prefix);
-  return {
+  const methods: Service<Meta> = {
     prefix,
     async register(instance, options = {}) {
       const given = checkOptions(options, 'register', ['healthy', 'ttlMs', 'timeoutMs', 'signal'], {
@@ -49,6 +51,8 @@ export function service<Meta = unknown>(kv: Kvorum, prefix: string): Service<Met
       return new ServiceDiscovery(kv, prefix, entries, range.revision ?? 0);
     },
   };
+  rejectExtraArguments(methods, { register: 2, discover: 1 });
+  return methods;
 }
 
 function encodeInstance(instance: InstanceDescription, ttlMs: number): string {

@@ -3,7 +3,16 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
-import { checkFunction, checkKeepMs, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
+import { checkArgumentCount } from '../../client/internal.js';
+import {
+  checkFunction,
+  checkKeepMs,
+  checkName,
+  checkOptions,
+  checkPrefix,
+  checkClient,
+  takingAtMost,
+} from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
@@ -51,6 +60,8 @@ export type Once = <Result>(
  * ```
  */
 export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Once {
+  // eslint-disable-next-line prefer-rest-params
+  checkArgumentCount('once', 3, arguments, true);
   checkClient(kv, 'once');
   const layout = new TaskKeys(checkPrefix(prefix));
   const keepMs = checkKeepMs(checkOptions(options, 'once', ['keepMs']).keepMs ?? kitLimits.keepMsDefault);
@@ -88,16 +99,20 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     return payload;
   }
 
-  return async <Result>(id: string, input: unknown, fn: TransactionFunction<Result>, given?: TransactOptions) => {
-    checkName(id, 'id');
-    checkFunction(fn, 'the third argument of once');
-    const hash = fingerprint(input);
-    // A repeat reads the record again, and its commit compares it.
-    const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
-    // A failed call sweeps too, because expired records may be what fills the store.
-    const { response } = await retryUntilResponse(kv, send, given?.signal).finally(sweepIfDue);
-    return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
-  };
+  return takingAtMost(
+    'the function of once',
+    4,
+    async <Result>(id: string, input: unknown, fn: TransactionFunction<Result>, given?: TransactOptions) => {
+      checkName(id, 'id');
+      checkFunction(fn, 'the third argument of once');
+      const hash = fingerprint(input);
+      // A repeat reads the record again, and its commit compares it.
+      const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
+      // A failed call sweeps too, because expired records may be what fills the store.
+      const { response } = await retryUntilResponse(kv, send, given?.signal).finally(sweepIfDue);
+      return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
+    },
+  );
 }
 
 /** Returns a function that sweeps in the background, unless a sweep is running or not yet due. */

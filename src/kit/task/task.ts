@@ -1,7 +1,8 @@
 // `task`, the entry point of a durable work queue. It validates arguments and delegates to the other files.
 
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { checkFunction, checkName, checkOptions, checkPrefix, checkClient } from '../common/arguments.js';
+import { checkArgumentCount, rejectExtraArguments } from '../../client/internal.js';
+import { checkFunction, checkName, checkOptions, checkPrefix, checkClient, takingAtMost } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
 import {
@@ -82,6 +83,8 @@ export function task<Input extends ValueSpec, Output extends ValueSpec | undefin
   SpecValue<Input>,
   Output extends ValueSpec ? SpecInput<Output> : unknown
 > {
+  // eslint-disable-next-line prefer-rest-params
+  checkArgumentCount('task', 3, arguments, true);
   const names = ['input', 'output', 'codec', 'version', 'upgrade', 'code', ...retryOptionNames] as const;
   const { input, output, codec, version, upgrade, code, ...retries } = checkOptions(options, 'task', names);
   const formats = {
@@ -132,13 +135,14 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
 
   in(tx: TransactionScope): TaskScope<Input, Result, Value> {
     return {
-      start: async (input, options = {}) => {
+      start: takingAtMost('start', 2, async (input, options = {}) => {
         const prepared = this.#starter.prepare(input, options, tx);
         const isNew = await this.#starter.startInScope(tx, prepared);
         return Object.assign(this.handle(prepared.id), { isNew });
-      },
-      send: async (id, name, data, options) =>
+      }),
+      send: takingAtMost('send', 4, async (id, name, data, options) =>
         sendInScope(this.#queue.kv, tx, this.#queue.layout, prepareMessage(id, name, data, options)),
+      ),
     };
   }
 
@@ -158,15 +162,15 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     checkName(id, 'id');
     return {
       id,
-      status: () => this.#admin.status(id),
-      inspect: (options) => this.#admin.inspect(id, options),
-      input: () => this.#readInput(id),
-      result: (options = {}) => this.#results.wait(id, options) as Promise<Result>,
-      send: (name, data, options) => this.#admin.send(id, name, data, options),
-      cancel: () => this.#admin.cancel(id),
-      retry: (options) => this.#admin.retry(id, options),
-      reschedule: (at) => this.#admin.reschedule(id, at),
-      discard: (options) => this.#admin.discard(id, options),
+      status: takingAtMost('status', 0, () => this.#admin.status(id)),
+      inspect: takingAtMost('inspect', 1, (options) => this.#admin.inspect(id, options)),
+      input: takingAtMost('input', 0, () => this.#readInput(id)),
+      result: takingAtMost('result', 1, (options = {}) => this.#results.wait(id, options) as Promise<Result>),
+      send: takingAtMost('send', 3, (name, data, options) => this.#admin.send(id, name, data, options)),
+      cancel: takingAtMost('cancel', 0, () => this.#admin.cancel(id)),
+      retry: takingAtMost('retry', 1, (options) => this.#admin.retry(id, options)),
+      reschedule: takingAtMost('reschedule', 1, (at) => this.#admin.reschedule(id, at)),
+      discard: takingAtMost('discard', 1, (options) => this.#admin.discard(id, options)),
     };
   }
 
@@ -231,3 +235,22 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     return inputFormat.decode(layout.prefix + id, unwrapEnvelope(record).input) as Value;
   }
 }
+
+rejectExtraArguments<Task<unknown>>(
+  TaskQueueClient.prototype,
+  {
+    start: 2,
+    schedule: 2,
+    unschedule: 1,
+    schedules: 1,
+    counts: 0,
+    limit: 1,
+    limits: 0,
+    pause: 0,
+    resume: 0,
+    deadLetters: 1,
+    retryDead: 1,
+    discardDead: 1,
+  },
+  { in: 1, handle: 1, work: 2, list: 1 },
+);

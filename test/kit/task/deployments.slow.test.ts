@@ -472,7 +472,7 @@ describe('ids and time', () => {
     await f.reach(failing, 'delayed');
     expect([await first.reschedule(0), await failing.reschedule(0)]).toEqual([false, false]);
     expect(Math.floor((Number((await failing.status())?.dueMs) - startMs) / 1_000)).toBe(93);
-    await expect(first.reschedule(NaN)).rejects.toThrow('at must be a date');
+    await expect(first.reschedule(NaN)).rejects.toThrow('the new time of reschedule must be a date');
     expect(() => new Retry({ afterMs: -1 })).toThrow('afterMs must be an integer');
   });
 

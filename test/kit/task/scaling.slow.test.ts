@@ -77,7 +77,7 @@ describe.each<QueueLimits>([{}, { running: 5 }, { starts: 20, perMs: 1_000 }])('
     await startWorkers(f, 19, never);
     if (state === 'frozen') for (const at of upTo(19)) f.c.pause(`w${at}`);
     if (state === 'full') await startMany(f, 19).then(() => f.c.advance(1_500));
-    await f.jobs.limit({ ...limits, running: limits.running && 20 });
+    await f.jobs.limit({ ...limits, ...(limits.running && { running: 20 }) });
     const newer = task(f.kv, 'jobs/', { input: z.string(), version: 2, upgrade: String });
     newer.work(() => 'done');
     await f.c.advance(100);

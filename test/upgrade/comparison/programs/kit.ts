@@ -22,7 +22,8 @@ export const kit: Program = {
       async () => (await mails.start(2, { id: 'two', at: new Date(Date.now() + 86_400_000) })).id,
     );
     await run.step('start at the time 0', async () => (await mails.start(3, { id: 'three', at: 0 })).id);
-    await run.step('start with a delay as its time', async () => (await mails.start(4, { id: 'four', at: 5_000 })).id);
+    await run.step('start with a delay as its time', async () => (await mails.start(6, { id: 'six', at: 5_000 })).id);
+    await mails.start(4, { id: 'four' });
     await run.step('start with a foreign option', () => mails.start(5, { delay: 5 } as object));
     await run.step('a cron expression with seconds', () => mails.schedule('often', { cron: '* * * * * *', input: 1 }));
     await run.step('once', async () => [await deposit('a', 1, () => 'first'), await deposit('a', 1, () => 'second')]);
