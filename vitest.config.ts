@@ -17,12 +17,15 @@ import { workerCount } from './test/workers.js';
 process.env['REGISTRY_CA_FILE'] ??= process.env['NODE_EXTRA_CA_CERTS'] ?? '';
 delete process.env['NODE_EXTRA_CA_CERTS'];
 
+const locate = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
+const loaderUrl = new URL('test/loader.js', import.meta.url).href;
+
 /** Settings of every tier. */
 export const common = {
   // Native addons and child processes do not work reliably in worker threads.
   pool: 'forks',
   maxWorkers: workerCount,
-  setupFiles: [fileURLToPath(new URL('test/setup.ts', import.meta.url))],
+  setupFiles: [locate('test/setup.ts')],
   testTimeout: testTimeoutMs,
   hookTimeout: testTimeoutMs,
   teardownTimeout: testTimeoutMs,
@@ -49,10 +52,18 @@ class LongestFirst extends BaseSequencer {
   }
 }
 
+/** Watch mode finds the affected tests in Vite's graph of modules, so there Vite must load the sources. */
+const isSingleRun = process.argv.includes('run');
+/** The console has JSX, which Node cannot run. */
+const nativeSources = new RegExp(`^${RegExp.escape(locate('src/').replaceAll('\\', '/'))}(?!console/)`);
+
 /** Settings of the tiers that compute all the time. */
 const inMemory = {
   // Simulations allocate many short-lived objects, and a larger young generation is collected less often.
-  execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64'],
+  execArgv: ['--min-semi-space-size=64', '--max-semi-space-size=64', `--import=${loaderUrl}`],
+  // Node's own loader runs the sources faster than Vite's, which turns each use of an import into a call.
+  server: { deps: { external: isSingleRun ? [nativeSources] : [] } },
+  setupFiles: [locate('test/compile-cache.ts')],
   // Otherwise each use of an import from a package or from Node passes through a proxy.
   deps: { interopDefault: false },
 };
@@ -78,11 +89,12 @@ export default defineConfig({
         // The full form also measures CPU time and memory, which the garbage of other files would distort.
         isolate: isFullRun,
         // The examples import the package by its name, and this tier runs without a build.
-        alias: { 'kvorum/kit': fileURLToPath(new URL('src/kit/index.ts', import.meta.url)) },
+        alias: { 'kvorum/kit': locate('src/kit/index.ts') },
         ...(isFullRun ? {} : inMemory),
         ...workerPerCore,
       }),
       tier('smoke', { include: tierPatterns.smoke, ...workerPerCore }),
+      tier('tidy', { include: tierPatterns.tidy }),
       tier('slow', { include: tierPatterns.slow, isolate: false, ...inMemory }),
       tier('e2e', { include: tierPatterns.e2e, exclude }),
       tier('integration', { include: tierPatterns.integration, exclude }),

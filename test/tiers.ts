@@ -7,6 +7,8 @@ import { sep } from 'node:path';
 export const tierPatterns = {
   /** The built package starts and serves put and get. */
   smoke: ['test/smoke/**/*.test.ts'],
+  /** The rules for the sources, which `npm run check` applies. */
+  tidy: ['test/tidy.test.ts'],
   /** In memory, but longer than a second or two. The files share a process, so they must restore globals. */
   slow: ['test/**/*.slow.test.ts'],
   /** Sockets, processes, real time, the build or mocked modules. Each file has its own process. */

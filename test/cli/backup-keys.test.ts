@@ -10,7 +10,6 @@ import { runInspect, runVerify } from '../../src/cli/backups/inspection.js';
 import { identityOption, recipientOption, recipientsFileOption } from '../../src/cli/backups/key-options.js';
 import type { IdentityFlags } from '../../src/cli/backups/key-options.js';
 import { readIdentities, readRecipients, type RecipientFlags } from '../../src/cli/backups/keys.js';
-import * as output from '../../src/cli/terminal/output.js';
 import { backupOf, emptyHeader } from '../backup/samples.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-keys-'));
@@ -65,9 +64,9 @@ test('a name that ends with .age needs a recipient', async () => {
 });
 
 test.each([runVerify, runInspect])('a readable backup that is named *.age gets a warning: %#', async (run) => {
-  const printed = vi.spyOn(output, 'printMessage').mockReturnValue();
-  vi.spyOn(output, 'writeJson').mockResolvedValue();
+  const printed = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   const files = ['plain.backup.age', 'plain.backup'].map((name) => fileOf(name, backupOf([], emptyHeader)));
   await run(files, { json: true });
-  expect(printed.mock.calls).toEqual([[`warning: ${files[0]} is not encrypted, although its name ends with .age`]]);
+  expect(printed.mock.calls).toEqual([[`warning: ${files[0]} is not encrypted, although its name ends with .age\n`]]);
 });

@@ -151,11 +151,10 @@ test('the last put succeeds after a run whose network had long delays', () => {
 });
 
 test('the runs cover every kind of outcome', () => {
+  const verdicts = new Set(['OK', 'CONFLICT', 'TIMEOUT unknown', 'TIMEOUT none', 'UNAVAILABLE none', 'NO_SPACE none']);
   const seen = new Set<string>();
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= 60 && !seen.isSupersetOf(verdicts); seed++) {
     for (const { call } of runSeed(seed).writes) seen.add(call.verdict);
   }
-  for (const verdict of ['OK', 'CONFLICT', 'TIMEOUT unknown', 'TIMEOUT none', 'UNAVAILABLE none', 'NO_SPACE none']) {
-    expect([...seen]).toContain(verdict);
-  }
+  expect([...verdicts.difference(seen)]).toEqual([]);
 });

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { sessionSequenceWindow } from '../../src/client/engine/limits.js';
 import { peekCommand } from '../../src/wire/commands/command-codec.js';
+import { variants } from '../iterations.js';
 import { Harness, putRequest } from './harness.js';
 
 const renewal = { kind: 'write', operation: { kind: 'keepLeases', leaseIds: [1] } } as const;
@@ -80,7 +81,7 @@ test('a renewal does not wait for a session whose first write is refused', () =>
   expect(first.verdict).toBe('OK');
 });
 
-test.each([0, 100, 2_000])('renewals overtake thousands of grants at a limit of %i a second', (rate) => {
+test.each(variants(100, 0, 2_000))('renewals overtake thousands of grants at a limit of %i a second', (rate) => {
   const harness = new Harness();
   const startMs = harness.engine.nowMs();
   let count = 0;

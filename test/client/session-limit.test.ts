@@ -7,6 +7,7 @@ import { usesSlot } from '../../src/kv/commands.js';
 import type { Caller } from '../../src/server/api/caller.js';
 import { SessionLimiter } from '../../src/server/api/session-limiter.js';
 import { decodeClientCommand } from '../../src/wire/commands/command-codec.js';
+import { iterations } from '../iterations.js';
 import type { Refusal } from './fake-cluster.js';
 import { Harness, type Call } from './harness.js';
 
@@ -44,7 +45,7 @@ function limited(limits: Partial<ClientLimits> = {}) {
   return { harness, counts, fillWindow };
 }
 
-test.for([2, 20])('%i slow responses hold up no other write, and take two sessions', (count) => {
+test.for([2, iterations(20, 5)])('%i slow responses hold up no other write, and take two sessions', (count) => {
   const { harness, counts, fillWindow } = limited();
   harness.put('first', 'v');
   for (let round = 0; round < count; round++) {

@@ -199,7 +199,9 @@ describe('the revision of a time', () => {
   ])('includes no later write after the timestamps were thinned: writes %s', (_name, pauses) => {
     const random = new Prng(1);
     const pause = (): number => random.pick(pauses);
-    const { state, timeline, writtenMs, times } = recordWrites(30_000, pause, () => (random.chance(0.005) ? 5_000 : 0));
+    const { state, timeline, writtenMs, times } = recordWrites(iterations(30_000, 15_000), pause, () =>
+      random.chance(0.005) ? 5_000 : 0,
+    );
     expect(times.length).toBeLessThan(8_193);
     const spans = writtenMs.flatMap((atMs, revision) => (revision % 11 === 1 ? [{ atMs, revision }] : []));
     for (const each of [timeline, new RevisionTimeline({ ...state, unthinnedSinceMs: Infinity }, times)]) {

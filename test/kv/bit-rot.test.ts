@@ -80,7 +80,7 @@ describe('a snapshot of a corrupt store', () => {
 describe('a flipped bit in any record of the store', () => {
   /** All observable state: every key at every revision, and the sessions' cached results. */
   function everything(store: FakeStore): unknown {
-    const machine = openMachine(store);
+    const machine = openMachine(store, 1_000);
     const reads = ['a', 'b', 'c', 'd'].flatMap((key) =>
       Array.from({ length: machine.revision + 1 }, (_, revision) => machine.getAt(key, revision)),
     );

@@ -99,7 +99,7 @@ test('a count equals a scan at its revision, under any writes, flushes, compacti
       }
       settle();
     }),
-    { numRuns: iterations(1_500, 50) },
+    { numRuns: iterations(1_500, 15) },
   );
 });
 

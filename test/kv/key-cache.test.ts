@@ -5,6 +5,7 @@ import { Prng } from '../../src/base/prng.js';
 import { KeyCache } from '../../src/kv/key-cache.js';
 import { headLinkCount } from '../../src/kv/records/skip-list.js';
 import type { LatestKeyMeta } from '../../src/kv/records/schema.js';
+import { iterations } from '../iterations.js';
 
 const head: LatestKeyMeta = {
   deleted: false,
@@ -154,7 +155,7 @@ test('the cache only ever returns the latest state of a key', () => {
     const cache = new KeyCache(bytesMax);
     const newest = new Map<string, { head: LatestKeyMeta; value: Buffer }>();
     let valuesFound = 0;
-    for (let step = 1; step <= 20_000; step++) {
+    for (let step = 1; step <= iterations(20_000, 5_000); step++) {
       const number = random.integer(0, bytesMax / 100);
       const key = `${number}`.padEnd(1 + (number % 40), '\xff');
       let state = newest.get(key);

@@ -244,6 +244,6 @@ describe('with random writes, flushes and restarts', () => {
       expect(bench.store.blockedReadCount).toBe(blockedBefore);
       for (const { read, result } of reads) expectPage(reference, read, assertDefined(result.page, 'the page'));
     });
-    await fc.assert(property, { numRuns: iterations(1_500, 25) });
+    await fc.assert(property, { numRuns: iterations(1_500, 8) });
   });
 });

@@ -68,7 +68,7 @@ test('grants and revocations at the limits match the model, also after a snapsho
       expect(idsOf(bench)).toEqual([...model.leases.keys()].sort());
     }
   });
-  await fc.assert(property, { numRuns: iterations(1_000, 40) });
+  await fc.assert(property, { numRuns: iterations(1_000, 10) });
 });
 
 test('the rules begin with format level 12', () => {

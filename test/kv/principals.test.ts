@@ -9,6 +9,7 @@ import { currentFormatSupport } from '../../src/kv/format-level.js';
 import { sessionKey } from '../../src/kv/records/schema.js';
 import { leaseRecord } from '../../src/kv/tables/leases.js';
 import { sessionRecord, SessionTable, type Session } from '../../src/kv/tables/sessions.js';
+import { iterations } from '../iterations.js';
 import { FakeStore } from './fake-store.js';
 import { Bench, bytes, closeSession, command, expireTables, machineOf, put, sessionId, text } from './helpers.js';
 import { runTransfer } from './snapshot-source.js';
@@ -292,9 +293,9 @@ describe('non-owners', () => {
         }
         expect(traceOf(disturbed)).toEqual(traceOf(alone));
       }),
-      { numRuns: 300 },
+      { numRuns: iterations(300) },
     );
-    expect(refused).toBeGreaterThan(1_000);
+    expect(refused).toBeGreaterThan(iterations(1_000));
   });
 });
 

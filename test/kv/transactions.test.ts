@@ -278,7 +278,7 @@ describe('steps of random transactions', () => {
         bench.write();
         for (const check of reported) check();
       }),
-      { numRuns: 400 },
+      { numRuns: iterations(400, 100) },
     );
     expect(impossible).toBeGreaterThan(0);
   });

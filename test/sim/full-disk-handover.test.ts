@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { testCluster, type TestCluster } from '../../src/testing/index.js';
+import { iterations } from '../iterations.js';
 import { watchUnhandled } from '../testing/test-cluster-fixture.js';
 
 watchUnhandled();
@@ -40,7 +41,7 @@ test('three full disks that regain a little space now and then do not pass the l
 test('a single full leader hands over at once, each time', async () => {
   await using c = await testCluster({ nodes: 3 });
   await c.waitFor(() => c.isReady);
-  for (let round = 0; round < 8; round++) {
+  for (let round = 0; round < iterations(8, 4); round++) {
     const { leader } = c;
     setFreeBytes(c, [leader], fullBytes);
     await c.advance(1_000);

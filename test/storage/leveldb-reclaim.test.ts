@@ -14,6 +14,7 @@ import { GatedDatabase } from '../../src/storage/leveldb/gated-database.js';
 import { LevelStore, openLevelStore } from '../../src/storage/leveldb/store.js';
 import { LevelStoreManager } from '../../src/storage/leveldb/stores.js';
 import { findOverlaps, parseTableList } from '../../src/storage/leveldb/table-overlaps.js';
+import { iterations } from '../iterations.js';
 import { until } from '../waiting.js';
 
 const valueBytes = mebibyte / 4;
@@ -81,7 +82,7 @@ test('a few large records are reclaimed by their bytes, and the records between 
   for (const key of kept) expect(Buffer.alloc(valueBytes, key, 'latin1').equals(store.getSync(key)!)).toBe(true);
 });
 
-test.each([1, 10])('the space of deleted history does not add up over %i rounds', async (rounds) => {
+test.each([1, iterations(10, 4)])('the space of deleted history does not add up over %i rounds', async (rounds) => {
   const recordsPerRound = 40;
   const keys = keysOf(rounds * recordsPerRound);
   for (let first = 0; first < keys.length; first += recordsPerRound) {

@@ -10,7 +10,7 @@ import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { decodeEntryPayload, encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { commandBytesMax, entryHeaderBytes } from '../../src/wire/limits.js';
 import { thrownErrorIfAny } from '../errors.js';
-import { iterations } from '../iterations.js';
+import { isFullRun, iterations } from '../iterations.js';
 import { command, runs } from './arbitraries.js';
 
 const times = { clusterTimeMs: 1_000, wallTimeMs: 1_700_000_000_000 };
@@ -62,8 +62,13 @@ describe('an entry', () => {
       expect(rejection(payload.subarray(0, length))?.code, `cut at ${length}`).toBe('PROTOCOL');
     }
     expect(rejection(Buffer.concat([payload, Uint8Array.of(0)]))?.message).toContain('1 unexpected trailing bytes');
+    // The short form tries the smallest and largest values, and each flipped bit.
+    const replacementsOf = (original: number): number[] =>
+      Array.from({ length: 256 }, (_, byte) => byte).filter(
+        (byte) => isFullRun || byte < 32 || byte > 251 || Number.isInteger(Math.log2(byte ^ original)),
+      );
     for (let at = 0; at < payload.length; at++) {
-      for (let byte = 0; byte < 256; byte++) {
+      for (const byte of replacementsOf(payload[at] ?? 0)) {
         const changed = Buffer.from(payload);
         changed[at] = byte;
         const error = rejection(changed);

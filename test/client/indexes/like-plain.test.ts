@@ -85,7 +85,7 @@ describe('compared with a plain collection', () => {
       const calls = groups.flat();
       expect(await outcomesOf(indexedUsers, calls)).toEqual(await outcomesOf(plainUsers, calls));
     });
-    await fc.assert(property, { numRuns: iterations(300, 12), endOnFailure: true });
+    await fc.assert(property, { numRuns: iterations(300, 5), endOnFailure: true });
   });
 });
 
