@@ -46,8 +46,12 @@ ensure_built() {
   if [ -d node_modules ] && [ ! package-lock.json -nt node_modules ]; then npm run build; else npm ci; fi
 }
 
-# report_to NAME: sets `report` to the options that make Vitest also write a JSON report for the summary.
-report_to() { report=(--reporter=dot --reporter=json --outputFile.json="$scratch/$1.json"); }
+# report_to NAME: sets `report` to the options that make Vitest also write a JSON report for the summary, and
+# makes each test file record its CPU time.
+report_to() {
+  report=(--reporter=dot --reporter=json --outputFile.json="$scratch/$1.json")
+  export KVORUM_CPU_TIMES=$scratch/$1.cpu
+}
 
 # vitest_run NAME ARGUMENT...
 vitest_run() {

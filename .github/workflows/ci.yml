@@ -25,7 +25,7 @@ jobs:
           - test
           - programs processes
           - slow
-          - lint types format workflows
+          - lint types format tidy workflows
     steps:
       - uses: actions/checkout@v4
         with:
