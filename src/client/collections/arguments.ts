@@ -2,7 +2,7 @@
 
 import * as check from '../arguments.js';
 import type { CollectionOptions } from '../options.js';
-import { codecs, type Codec } from './codecs.js';
+import { codecs, type Codec, type FullCodec } from './codecs.js';
 import { ValueFormat, versionMax } from './value-format.js';
 import type { StandardSchema } from './schema.js';
 
@@ -33,10 +33,12 @@ export function createValueFormat<Value, Input>(
   return new ValueFormat(schema, resolveCodec(codec), version, upgrade, downgrade);
 }
 
-function resolveCodec<Value>(given: CollectionOptions<Value>['codec']): Codec<Value> {
+function resolveCodec<Value>(given: CollectionOptions<Value>['codec']): FullCodec<Value> {
   if (given === undefined) return codecs.json;
-  const codec = typeof given === 'string' && Object.hasOwn(codecs, given) ? codecs[given] : given;
-  if (typeof codec === 'object' && check.readUntrustedObject('codec', () => isCodec(codec))) return codec;
+  if (typeof given === 'string' && Object.hasOwn(codecs, given)) return codecs[given];
+  // A second argument could mean something else to a custom codec, such as a length.
+  if (typeof given === 'object' && check.readUntrustedObject('codec', () => isCodec(given)))
+    return { encode: (value) => given.encode(value), decode: (bytes) => given.decode(bytes) };
   const names = Object.keys(codecs).join(', ');
   throw check.invalidArgumentError(
     `codec must be ${names}, or an object with encode and decode, not ${check.describeArgument(given)}`,

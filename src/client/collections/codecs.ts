@@ -1,5 +1,6 @@
 // The codecs of collections: how values become bytes. The schema validates what a codec takes and returns.
 
+import { parseExactly, parseVerbatim, stringifyExactly } from '../../base/exact-json.js';
 import { convertIntegers, decodeMsgpack, encodeMsgpack } from './msgpack-codec.js';
 import type { ValuePath } from './schema.js';
 
@@ -19,25 +20,34 @@ export type CodecName = 'json' | 'msgpack' | 'text' | 'raw';
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** A codec whose bytes can stand for more than one JavaScript value. */
-export interface AmbiguousCodec extends Codec {
+/** A codec, with what only the built-in ones can do. */
+export interface FullCodec<Value = unknown> {
+  encode(value: Value): string | Uint8Array;
+  /** Like `encode`, but can also write back the large integers that `decode` has returned. */
+  encodeUpdate?(value: Value): string | Uint8Array;
+  /** Adds each integer that a number would change, and that is therefore decoded as a bigint, to `largeIntegers`. */
+  decode(bytes: Uint8Array, largeIntegers: bigint[]): unknown;
+  /** Decodes a value whose parts will only be encoded again. */
+  decodeVerbatim?(bytes: Uint8Array): unknown;
   /**
    * Returns an alternative interpretation of a decoded value, after the schema rejected the value at the
    * paths in `rejected`.
    */
-  reinterpret(decoded: unknown, rejected: readonly ValuePath[]): unknown;
+  reinterpret?(decoded: unknown, rejected: readonly ValuePath[]): unknown;
 }
 
-export const codecs: Readonly<Record<CodecName, Codec | AmbiguousCodec>> = {
+export const codecs: Readonly<Record<CodecName, FullCodec>> = {
   json: {
-    encode(value: unknown) {
-      const text = JSON.stringify(value) as string | undefined;
-      if (text === undefined) throw new TypeError(`JSON cannot hold a value of type ${typeof value}`);
-      return text;
-    },
-    decode: (bytes) => JSON.parse(decoder.decode(bytes)) as unknown,
+    encode: (value) => JSON.stringify(value) ?? refuseInJson(value),
+    encodeUpdate: (value) => stringifyExactly(value) ?? refuseInJson(value),
+    decode: (bytes, largeIntegers) => parseExactly(decoder.decode(bytes), largeIntegers),
+    decodeVerbatim: (bytes) => parseVerbatim(decoder.decode(bytes)),
   },
   msgpack: { encode: encodeMsgpack, decode: decodeMsgpack, reinterpret: convertIntegers },
   text: { encode: (value: unknown) => value as string, decode: (bytes) => decoder.decode(bytes) },
   raw: { encode: (value: unknown) => value as Uint8Array, decode: (bytes) => bytes },
 };
+
+function refuseInJson(value: unknown): never {
+  throw new TypeError(`JSON cannot hold a value of type ${typeof value}`);
+}

@@ -37,7 +37,7 @@ import { IndexedCollectionClient, type IndexedSource } from './indexes/indexed-c
 import type { IndexDefinitions } from './indexes/types.js';
 import type { WriteQueues } from './indexes/write-queues.js';
 import { readInOrder, writeInOrder } from './scope-calls.js';
-import { prepareUpdate, rejectPendingUpdate } from './scope-update.js';
+import { prepareUpdate, rejectPendingUpdate, type UpdateRecord } from './scope-update.js';
 import type { ValueFormat } from './value-format.js';
 import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
@@ -94,16 +94,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   ): Promise<CollectionEntry<Value> | undefined> {
     const key = this.#idToKey(id);
     check.checkUpdateFunction(fn);
-    const stored = await this.#client.update(
-      key,
-      (before) => {
-        const value = fn(before === undefined ? undefined : this.entryOf(before));
-        // Pass these through: the client handles `undefined` and rejects a promise.
-        if (value === undefined || value instanceof Promise) return value as undefined;
-        return this.#format.encode('update', key, value, before?.value);
-      },
-      options,
-    );
+    const stored = await this.#client.update(key, (before) => this.#applyUpdate(key, before, fn), options);
     return stored === undefined ? undefined : this.entryOf(stored);
   }
 
@@ -206,7 +197,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
             fn,
             options,
             entryOf: (stored) => this.entryOf(stored),
-            encode: (value, before) => check.checkValue(this.#format.encode('update', key, value, before?.value)),
+            apply: (before) => this.#applyUpdate(key, before, fn),
             put: (bytes, expiry) => scope.put(key, bytes, expiry),
           });
         }),
@@ -233,7 +224,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         rejectLockKey(key, lease);
         return check.checkValue(this.#format.encode('put', key, value));
       },
-      encodeUpdate: (key, value, before) => check.checkValue(this.#format.encode('update', key, value, before?.value)),
+      applyUpdate: (key, before, fn) => this.#applyUpdate(key, before, fn),
       decode: (key, value) => this.#format.decode({ key: toBytes(key), value }),
     };
     return new IndexedCollectionClient(source, prefix, indexes);
@@ -241,6 +232,25 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
 
   entryOf(stored: Entry): CollectionEntry<Value> {
     return this.#entryConverter(false)(stored);
+  }
+
+  /** Returns the bytes that an update writes, or `undefined` if it leaves the record as it is. */
+  #applyUpdate(
+    key: string,
+    before: Entry | undefined,
+    fn: UpdateRecord<Value, Input>,
+  ): string | Uint8Array | undefined {
+    const call = (entry: CollectionEntry<Value> | undefined): Input | undefined => {
+      const value = fn(entry);
+      if (value instanceof Promise) check.checkUpdateResult(value);
+      return value;
+    };
+    if (before !== undefined) {
+      const id = key.slice(this.prefix.length);
+      return this.#format.update(key, before.value, (decode) => call(new CollectionEntry(id, before, decode)));
+    }
+    const value = call(undefined);
+    return value === undefined ? undefined : this.#format.encode('update', key, value);
   }
 
   #entryConverter(keysOnly: boolean | undefined): (stored: Entry) => CollectionEntry<Value> {

@@ -3,11 +3,13 @@
 
 import { Packr } from 'msgpackr/pack';
 import { asBuffer } from '../../base/bytes.js';
+import { listScalars } from './large-integers.js';
 import type { ValuePath } from './schema.js';
 
 // Records are a msgpackr extension that other libraries cannot read.
 const packr = new Packr({ useRecords: false });
 
+const [uint64Marker, int64Marker] = [0xcf, 0xd3];
 const loneSurrogatePattern = /\p{Surrogate}/u;
 
 /** Throws a TypeError for a value that standard MessagePack cannot hold. */
@@ -16,8 +18,13 @@ export function encodeMsgpack(value: unknown): Uint8Array {
 }
 
 /** Integers that are stored in 64 bits become bigints; see `convertIntegers`. */
-export function decodeMsgpack(bytes: Uint8Array): unknown {
-  return packr.unpack(asBuffer(bytes)) as unknown;
+export function decodeMsgpack(bytes: Uint8Array, largeIntegers: bigint[] = []): unknown {
+  const buffer = asBuffer(bytes);
+  const value: unknown = packr.unpack(buffer);
+  if (buffer.includes(uint64Marker) || buffer.includes(int64Marker))
+    for (const part of listScalars(value))
+      if (typeof part === 'bigint' && BigInt(Number(part)) !== part) largeIntegers.push(part);
+  return value;
 }
 
 /**

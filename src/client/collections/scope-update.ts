@@ -15,7 +15,8 @@ export interface ScopeUpdate<Value, Input> {
   readonly fn: UpdateRecord<Value, Input>;
   readonly options: Pick<UpdateOptions, 'ttlMs'> | undefined;
   entryOf(stored: Entry): CollectionEntry<Value>;
-  encode(value: Input, before: Entry | undefined): Uint8Array;
+  /** Calls `fn`, and encodes its result unless that is `undefined`. */
+  apply(before: Entry | undefined): string | Uint8Array | undefined;
   put(bytes: Uint8Array, expiry: PutExpiry): void | Promise<unknown>;
 }
 
@@ -54,11 +55,10 @@ export async function prepareUpdate<Value, Input>(
   return async () => {
     countPendingUpdate(scope, key, -1);
     const before = currentEntries().get(key)?.[0];
-    const input = fn(before && update.entryOf(before));
+    const encoded = update.apply(before);
     // The function may have modified its entry, so the stored value is decoded again.
-    if (input === undefined) return before && update.entryOf(before);
-    if (input instanceof Promise) check.checkUpdateResult(input);
-    const value = update.encode(input, before);
+    if (encoded === undefined) return before && update.entryOf(before);
+    const value = check.checkValue(encoded);
     // An entry that this transaction has written does not show its lease.
     const mayHaveLease = before !== undefined && (before.leaseId > 0 || before.modRevision === 0);
     await update.put(value, ttlMs === undefined && mayHaveLease ? { keepLease: true } : { ttlMs });

@@ -87,6 +87,8 @@ export interface Collection<Value, Input = Value> {
   /**
    * Updates a value atomically. `fn` may run several times and returns the new value, or `undefined` to leave
    * it unchanged. An exception in `fn` fails the call, including INVALID_VALUE from reading `entry.value`.
+   * Stored fields that the schema ignores are kept. The call fails with INVALID_ARGUMENT if it is unclear which element
+   * of a changed array should keep them.
    *
    * @example
    * ```ts

@@ -4,6 +4,7 @@
 import { assertDefined } from '../../base/assert.js';
 import { toByteString, toBytes } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { parseVerbatim } from '../../base/exact-json.js';
 import type { KvorumClient } from '../../client/index.js';
 import { nextKey } from '../../client/internal.js';
 import {
@@ -225,5 +226,5 @@ export async function awaitTask(
 
 function resultToJson({ format, text }: ValuePreview): object {
   if (format === 'base64') return { resultBase64: text };
-  return { result: format === 'text' ? text : (JSON.parse(text) as unknown) };
+  return { result: format === 'text' ? text : parseVerbatim(text) };
 }

@@ -47,7 +47,7 @@ export interface IndexedSource<Value, Input> {
   /** Validates the id. */
   keyOf(id: string): string;
   encodePut(id: string, value: Input, lease: PutExpiry['lease']): Uint8Array;
-  encodeUpdate(key: string, value: Input, before: Entry | undefined): Uint8Array;
+  applyUpdate(key: string, before: Entry | undefined, fn: UpdateRecord<Value, Input>): string | Uint8Array | undefined;
   decode(key: string, bytes: Uint8Array): Value;
 }
 
@@ -282,7 +282,7 @@ export class IndexedCollectionClient<
       fn,
       options,
       entryOf: this.entryOf,
-      encode: (value, before) => this.#source.encodeUpdate(key, value, before),
+      apply: (before) => this.#source.applyUpdate(key, before, fn),
       put: async (bytes, expiry) => (await this.#preparePut(scope, id, bytes, expiry))(),
     });
   }
