@@ -590,15 +590,16 @@ export interface Locks {
   tryLock(name: string, options?: TryLockOptions): Promise<Lock | undefined>;
 
   /**
-   * Acquires a lock, runs `fn` and releases the lock. The lock is not reentrant: waiting for it again inside
-   * `fn` emits a warning.
+   * Acquires a lock, runs `fn` and releases the lock. The writes that `fn` makes through this client fail with
+   * GUARD_FAILED once the lock is lost, unless they have `guard: null`, and the release waits for those in flight.
+   * The lock is not reentrant: waiting for it again inside `fn` emits a warning.
    *
    * Fails with the exception from `fn`; with LOCK_LOST if the lock was lost before `fn` returned; and as
    * `lock` does.
    *
    * @example
    * ```ts
-   * await kv.withLock('locks/report', (lock) => kv.put('report', 'done', { guard: lock }));
+   * await kv.withLock('locks/report', () => kv.put('report', 'done'));
    * ```
    */
   withLock<T>(name: string, fn: LockedFunction<T>, options?: LockOptions): Promise<T>;
@@ -606,7 +607,8 @@ export interface Locks {
   /**
    * Campaigns in an election and runs `fn` once this client is the leader. If `fn` returns or throws during
    * its term, that is the result of the call. If leadership is lost first, `term.signal` aborts, and the
-   * client campaigns again after `fn` has finished. It never resigns while `fn` is running.
+   * client campaigns again after `fn` has finished. It never resigns while `fn` is running. The term guards the
+   * writes of `fn`, as the lock does in `withLock`.
    *
    * Fails with ABORTED, and as `lock` does.
    *
@@ -616,7 +618,7 @@ export interface Locks {
    *
    * await kv.lead('elections/scheduler', async (term) => {
    *   while (term.isHeld) {
-   *     await kv.increment('ticks', 1, { guard: term });
+   *     await kv.increment('ticks');
    *     await setTimeout(1_000);
    *   }
    * });

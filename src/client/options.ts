@@ -150,9 +150,10 @@ export interface Guard {
 export interface WriteOptions extends CallOptions {
   /**
    * Write only if this lock is still held; otherwise fail with GUARD_FAILED and change nothing. This fences
-   * off a process that has lost the lock without noticing.
+   * off a process that has lost the lock without noticing. Inside `withLock` and `lead`, a write also needs their locks,
+   * unless this is `null`.
    */
-  readonly guard?: Guard;
+  readonly guard?: Guard | null;
 }
 
 /** Options of `increment`. */

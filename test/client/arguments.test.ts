@@ -20,6 +20,7 @@ type Kind =
   | 'keys'
   | 'signal'
   | 'count'
+  | 'guard'
   | 'duration'
   | 'flag'
   | 'consistency'
@@ -62,7 +63,7 @@ interface Call<Name extends Method> {
 }
 
 const ofCall = { signal: 'signal', timeoutMs: 'duration' } as const;
-const ofWrite = { guard: 'other', ...ofCall } as const;
+const ofWrite = { guard: 'guard', ...ofCall } as const;
 const ofRead = {
   consistency: 'consistency',
   revision: 'count',
@@ -265,7 +266,7 @@ function revoked(target: object): object {
 
 /** Each value, with the argument kinds for which it is valid. */
 const hostile: readonly (readonly [words: string, value: () => unknown, ...right: Kind[]])[] = [
-  ['null', () => null, 'null'],
+  ['null', () => null, 'guard', 'null'],
   ['NaN', () => Number.NaN],
   ['Infinity', () => Infinity],
   ['a negative number', () => -1, 'integer'],

@@ -96,7 +96,7 @@ function startWiki(kv: Kvorum, partners: Partners, bug: BugId | undefined): Wiki
   }
 
   async function commit(head: Head, lock: Lock): Promise<void> {
-    const fence = bug === 'unguarded-write' ? {} : { guard: lock };
+    const fence = bug === 'unguarded-write' ? { guard: null } : { guard: lock };
     try {
       await kv.put(headKey, JSON.stringify(head), { ...fence, timeoutMs: 2_000 });
     } catch (error) {

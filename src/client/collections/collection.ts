@@ -27,6 +27,7 @@ import type {
   UpdateOptions,
   WatchOptions,
   WatchSelection,
+  WriteOptions,
 } from '../options.js';
 import { parseRangeStep } from '../transactions/operations.js';
 import type { RangeStep, TransactionScope } from '../transactions/types.js';
@@ -52,6 +53,7 @@ import type {
   WithPrevious,
 } from './types.js';
 import { omitUndefined } from '../calls/undefined-fields.js';
+import { fenceWrite } from '../calls/fences.js';
 
 export class CollectionClient<Value, Input> implements Collection<Value, Input> {
   readonly prefix: string;
@@ -107,11 +109,11 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   async setTtl(id: string, ttlMs: number | null, options?: SetTtlOptions): Promise<PutResult | undefined> {
     const keyText = this.#idToKey(id);
     // Only a key that ends like a lease id can belong to a lock, so the others need no read.
-    if (/\/[0-9a-f]{1,14}$/.test(keyText)) {
-      const stored = await this.#client.get(keyText, { timeoutMs: options?.timeoutMs, signal: options?.signal });
-      if (stored !== undefined && isLockKey(stored)) return undefined;
-    }
-    return this.#client.setTtl(keyText, ttlMs, options);
+    if (!/\/[0-9a-f]{1,14}$/.test(keyText)) return this.#client.setTtl(keyText, ttlMs, options);
+    return fenceWrite(this.#client, check.checkOptions(options ?? {}, 'setTtl'), async (fenced) => {
+      const stored = await this.#client.get(keyText, { timeoutMs: fenced.timeoutMs, signal: fenced.signal });
+      return stored !== undefined && isLockKey(stored) ? undefined : this.#client.setTtl(keyText, ttlMs, fenced);
+    });
   }
 
   async delete(
@@ -125,9 +127,8 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       return this.#withPrevious(await this.#client.delete(keys, options));
     }
     const { timeoutMs, signal, guard } = given;
-    return this.#withPrevious(
-      await deleteWithoutLocks(this.#client, keys, omitUndefined({ timeoutMs, signal, guard })),
-    );
+    const write = (fenced: WriteOptions): Promise<DeleteResult> => deleteWithoutLocks(this.#client, keys, fenced);
+    return this.#withPrevious(await fenceWrite(this.#client, omitUndefined({ timeoutMs, signal, guard }), write));
   }
 
   range(options: WithIds<RangeOptions> = check.noOptions): CollectionRange<Value> {

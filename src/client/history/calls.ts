@@ -12,6 +12,7 @@ import { Entry } from '../entry.js';
 import type { CallOptions, WriteOptions } from '../options.js';
 import { buildGetAtRevision, readFieldsAtRevision, buildReadFields } from '../keys/read-requests.js';
 import { changesPageMax, type HistoryCalls } from './history.js';
+import { commandGuardOf } from '../calls/fences.js';
 
 /** The client's functions for sending requests. */
 export interface Requester {
@@ -30,7 +31,7 @@ export interface Requester {
 
 export function createHistoryCalls(requester: Requester, options: WriteOptions): HistoryCalls {
   const within = startDeadline(requester, options);
-  check.checkGuard(options.guard);
+  commandGuardOf(options);
   const send = async <Kind extends RequestKind>(
     request: EngineRequest & { readonly kind: Kind },
   ): Promise<EngineResponses[Kind]> => responseOrThrow(await requester.call<Kind>(request, within()), request);

@@ -19,6 +19,7 @@ import { LeaseRenewer } from './renewer.js';
 import { OpenLease, type LeaseCalls } from './open-lease.js';
 import type { Lease, LeaseReport, RegisterFunction, Registration } from './types.js';
 import { defineInspectFields } from '../calls/printable.js';
+import { withoutFences } from '../calls/fences.js';
 
 interface LeaseKeysQuery {
   readonly leaseId: LeaseId;
@@ -331,9 +332,9 @@ class RenewedRegistration implements Registration {
     if (this.#isClosed) return;
     let lease: OpenLease | undefined;
     try {
-      lease = await this.#grant();
-      this.#nextLease = lease;
-      if (!this.#isClosed) await this.#register(lease);
+      const granted = await this.#grant();
+      this.#nextLease = lease = granted;
+      if (!this.#isClosed) await withoutFences(() => this.#register(granted));
       if (lease.isAlive && !this.#isClosed) {
         this.#nextLease = undefined;
         this.#adoptLease(lease);

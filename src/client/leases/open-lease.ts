@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
-import { checkOptions } from '../arguments.js';
+import { checkGuard, checkOptions } from '../arguments.js';
 import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { msBetween, type ClockReading } from '../engine/liveness.js';
@@ -12,6 +12,7 @@ import type { CallOptions, Guard, WriteOptions } from '../options.js';
 import type { RenewableLease, LeaseRenewer } from './renewer.js';
 import type { Lease } from './types.js';
 import { defineInspectFields } from '../calls/printable.js';
+import { withoutFences } from '../calls/fences.js';
 
 /** The requests and callbacks that a lease needs. */
 export interface LeaseCalls {
@@ -122,7 +123,7 @@ export class OpenLease implements Lease, RenewableLease {
     // Without a guard, close the lease first, so that work under it stops before its keys are deleted. With a
     // guard, wait for the response: closing stops the renewals, so the lease would expire even if the guard
     // failed.
-    if (options.guard === undefined) this.close(revoked);
+    if (checkGuard(options.guard) === undefined) this.close(revoked);
     try {
       await this.#calls.revoke(this, options);
     } catch (error) {
@@ -152,7 +153,7 @@ export class OpenLease implements Lease, RenewableLease {
     this.#endError = reason;
     this.#timer.clear();
     this.#calls.onEnded(this);
-    this.#controller?.abort(reason);
+    withoutFences(() => this.#controller?.abort(reason));
   }
 
   onRenewed(sent: ClockReading): void {

@@ -13,8 +13,9 @@ import { nextOrStall } from '../watch/stalls.js';
 import type { WatchEvent } from '../watch/types.js';
 import { parseContenders, readWaitQueue, type Contender } from './wait-queue.js';
 import type { Locks } from './locks.js';
+import type { OpenLock } from './open-lock.js';
 import { noTimeout } from './retry-txn.js';
-import type { Leader, LeadFunction } from './types.js';
+import type { Leader } from './types.js';
 
 /** The validated options of `lead`. */
 export interface Candidacy {
@@ -31,7 +32,7 @@ export async function lead<T>(
   locks: Locks,
   holders: RunningLockCallbacks,
   candidacy: Candidacy,
-  fn: LeadFunction<T>,
+  fn: (term: OpenLock) => Promise<T> | T,
 ): Promise<T> {
   const { name, ttlMs, signal } = candidacy;
   const value = checkLeaderValue(candidacy.value);

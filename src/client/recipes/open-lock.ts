@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
-import { checkOptions, noOptions } from '../arguments.js';
+import { checkKey, checkOptions, noOptions } from '../arguments.js';
 import { cancelOnAbort, stopListening } from '../calls/abort-signals.js';
 import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
@@ -13,6 +13,7 @@ import { WaitScope } from '../calls/wait-scope.js';
 import type { WaitQueue } from './wait-queue.js';
 import type { Lock } from './types.js';
 import { defineInspectFields } from '../calls/printable.js';
+import { Fence, withoutFences } from '../calls/fences.js';
 
 const defaultReleaseTimeoutMs = 10_000;
 /** Stands in for the "released" error, which takes 30 µs to create and is rarely read. */
@@ -35,6 +36,8 @@ export class OpenLock implements Lock {
   #endReason: unknown;
   /** Created on first access to `signal`. */
   #controller: AbortController | undefined;
+  /** Set if the lock runs a function. */
+  #fence: Fence | undefined;
   #releasePromise: Promise<void> | undefined;
   /** The release found that the key had been deleted. */
   #wasDeleted = false;
@@ -79,13 +82,19 @@ export class OpenLock implements Lock {
     return this.#controller.signal;
   }
 
+  /** Runs `fn`, and guards the writes that it makes through `client` until the release. */
+  runFenced<T>(client: object, fn: () => T): T {
+    this.#fence = new Fence(client, { key: checkKey(this.key), createRevision: this.token });
+    return this.#fence.run(fn);
+  }
+
   async release(given: CallOptions = noOptions): Promise<void> {
     const options = checkOptions(given, 'release');
     const isFirst = this.#releasePromise === undefined;
     // Stop work under the lock first. `isHeld` checks the clock, so an expired lease is reported as the
     // reason.
     if (this.isHeld) this.#finish(releasedSentinel);
-    this.#releasePromise ??= this.#deleteKey(options);
+    this.#releasePromise ??= this.#fence?.end()?.then(() => this.#deleteKey(options)) ?? this.#deleteKey(options);
     if (isFirst) this.#releasePromise.then(this.#releaseLocalMutex, this.#releaseLocalMutex);
     const scope = new WaitScope();
     const { timeoutMs = defaultReleaseTimeoutMs, signal } = options;
@@ -140,7 +149,7 @@ export class OpenLock implements Lock {
     this.#endReason = cause;
     this.#onEnded();
     stopListening(this.lease.signal, this.#leaseLossListener);
-    this.#controller?.abort(this.#abortReason);
+    withoutFences(() => this.#controller?.abort(this.#abortReason));
   }
 
   get #abortReason(): unknown {

@@ -23,7 +23,7 @@ import type {
 } from '../options.js';
 import { awaitParties } from './barriers.js';
 import { lead, observeLeaders } from './elections.js';
-import { explainGuardError } from './wait-queue.js';
+import { explainGuardError, type WaitQueueCalls } from './wait-queue.js';
 import { Locks, type LockRequest } from './locks.js';
 import { createWaitScope, type WaitScope } from '../calls/wait-scope.js';
 import { JobDispatcher } from './queue/dispatcher.js';
@@ -36,6 +36,8 @@ const decoder = new TextDecoder();
 
 export class Recipes {
   readonly #kv: Kvorum;
+  /** For the recipes' own writes, such as claims and releases, which no enclosing lock may fence. */
+  readonly #unfencedKv: WaitQueueCalls;
   readonly #engine: ClientEngine;
   readonly #leases: Leases;
   readonly #locks: Locks;
@@ -48,11 +50,18 @@ export class Recipes {
   /** `timeoutMs` is the client's default call timeout. */
   constructor(kv: Kvorum, engine: ClientEngine, leases: Leases, timeoutMs: number) {
     this.#kv = kv;
+    this.#unfencedKv = {
+      txn: (transaction, options) => kv.txn(transaction, { guard: null, ...options }),
+      delete: (target, options) => kv.delete(target, { guard: null, ...options }),
+      range: (options) => kv.range(options),
+      watch: (options) => kv.watch(options),
+      changesSince: (position, options) => kv.changesSince(position, options),
+    };
     this.#engine = engine;
     this.#leases = leases;
     this.#timeoutMs = timeoutMs;
     this.#locks = new Locks(engine, {
-      kv,
+      kv: this.#unfencedKv,
       timeoutMs,
       startGrant: (ttlMs) => leases.startGrant(ttlMs, grantOptions(ttlMs)),
     });
@@ -73,7 +82,7 @@ export class Recipes {
     let result: T;
     try {
       if (!lock.isHeld) throw lock.lossReason;
-      result = await this.#leases.lockCallbacks.run(lock, () => fn(lock));
+      result = await this.#leases.lockCallbacks.run(lock, () => lock.runFenced(this.#kv, () => fn(lock)));
     } finally {
       await lock[Symbol.asyncDispose]();
     }
@@ -87,7 +96,7 @@ export class Recipes {
   async lead<T>(name: string, fn: LeadFunction<T>, options: LeadOptions): Promise<T> {
     const candidacy = parseCandidacy(name, check.checkOptions(options, 'lead'));
     check.checkFunction(fn, 'lead');
-    return lead(this.#locks, this.#leases.lockCallbacks, candidacy, fn);
+    return lead(this.#locks, this.#leases.lockCallbacks, candidacy, (term) => term.runFenced(this.#kv, () => fn(term)));
   }
 
   leader(name: string, options: LeaderOptions): AsyncGenerator<Leader | undefined, void> {
@@ -113,7 +122,7 @@ export class Recipes {
       scope.endOnAbort(lease.signal, () => lease.endError ?? new KvorumError('CLOSED', 'the client was closed'));
       const isSingleAttempt = given.waitMs === 0;
       await awaitParties({
-        kv: this.#kv,
+        kv: this.#unfencedKv,
         engine: this.#engine,
         name: barrierName,
         parties,
@@ -167,7 +176,7 @@ export class Recipes {
     const dispatcher: JobDispatcher =
       this.#dispatchersByQueue.get(id) ??
       new JobDispatcher({
-        kv: this.#kv,
+        kv: this.#unfencedKv,
         engine: this.#engine,
         keys,
         grantLease: () => this.#grantLease(ttlMs),

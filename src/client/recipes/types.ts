@@ -6,8 +6,8 @@ import type { BytesLike, CallOptions, Guard, LeaseState, TakeOptions, WriteOptio
 
 /**
  * A held lock. If its holder is paused or disconnected for longer than the TTL, two processes can both
- * believe that they hold it. To be safe, pass the lock as the `guard` of writes, and send its fencing `token`
- * to external systems.
+ * believe that they hold it. To be safe, write inside `withLock` or pass the lock as the `guard` of writes, and send
+ * its fencing `token` to external systems.
  */
 export interface Lock extends Guard, AsyncDisposable {
   readonly name: string;

@@ -7,6 +7,7 @@ import * as check from '../arguments.js';
 import type { ClientClock } from './clock-types.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { WaitScope } from '../calls/wait-scope.js';
+import { withoutFences } from '../calls/fences.js';
 
 const randomBytesMax = 65_536;
 
@@ -36,7 +37,7 @@ export function createClientClock(engine: ClockSource): ClientClock {
         // run. This empty wait gives the promises that `callback` settles that chance.
         engine.beginCallerWait();
         engine.endCallerWait();
-        callback(isClosed);
+        withoutFences(() => callback(isClosed));
       });
     },
   };

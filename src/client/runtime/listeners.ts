@@ -5,6 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEvent, ClientEvents } from '../engine/env.js';
 import { platform } from '../links/platform.js';
+import { withoutFences } from '../calls/fences.js';
 
 type EventName = keyof ClientEvents;
 type Listener = (event: never) => unknown;
@@ -36,7 +37,7 @@ export class Listeners {
   emit({ name, event }: ClientEvent): void {
     for (const listener of [...this.#listenersByEvent[name]]) {
       try {
-        const result = listener(event as never);
+        const result = withoutFences(() => listener(event as never));
         if (result instanceof Promise) result.catch((error: unknown) => warnListenerFailed(name, error));
       } catch (error) {
         warnListenerFailed(name, error);

@@ -10,6 +10,7 @@ import {
   checkSignal,
   checkTimeout,
   rejectExtraArguments,
+  withoutFences,
 } from '../../client/internal.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { checkName, checkOptions } from '../common/arguments.js';
@@ -71,10 +72,10 @@ export class LogFollower implements Follower {
       });
     });
     this.started.catch(() => undefined);
-    const registering = this.#register();
+    const registering = withoutFences(() => this.#register());
     this.#firstRegistration = registering.catch(() => undefined);
     settings.store.trackRegistration(this.#firstRegistration);
-    this.done = this.#run(registering).then(() => this.#shutdown.end(closedError()));
+    this.done = withoutFences(() => this.#run(registering)).then(() => this.#shutdown.end(closedError()));
   }
 
   async status(): Promise<FollowerStatus> {
@@ -150,7 +151,8 @@ export class LogFollower implements Follower {
   }
 
   async close(options?: CloseOptions): Promise<void> {
-    void this.#shutdown.drain(this.#settings.store.kv.clock, parseGraceMs(options), closedError());
+    const graceMs = parseGraceMs(options);
+    void withoutFences(() => this.#shutdown.drain(this.#settings.store.kv.clock, graceMs, closedError()));
     return this.done;
   }
 

@@ -4,6 +4,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
+import { withoutFences } from '../../client/internal.js';
 import { sleepUnlessAborted } from '../common/backoff.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import { isTransient } from '../common/commit.js';
@@ -38,7 +39,7 @@ export function startTrimming(store: LogStore): void {
   trimmingPrefixesByClient.set(kv.clock, logs);
   const isRunning = logs.has(keys.prefix);
   logs.set(keys.prefix, true);
-  if (!isRunning) void runTrimLoop(store, logs);
+  if (!isRunning) void withoutFences(() => runTrimLoop(store, logs));
 }
 
 async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise<void> {

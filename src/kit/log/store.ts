@@ -3,6 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum } from '../../client/index.js';
+import { withoutFences } from '../../client/internal.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { checkStampNotInFuture, extractStamp } from '../common/stamps.js';
 import type { EventFormats } from './formats.js';
@@ -74,7 +75,7 @@ export class LogStore {
    * receives what is published right after the call of `follow`.
    */
   ensureWritable(): Promise<unknown> {
-    this.#writableCheck ??= this.createSettingsIfMissing().catch((error: unknown) => {
+    this.#writableCheck ??= withoutFences(() => this.createSettingsIfMissing()).catch((error: unknown) => {
       this.#writableCheck = undefined;
       // The caller's event has not been sent, so its outcome is `none` even if the write of the settings has
       // an unknown outcome.

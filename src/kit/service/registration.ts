@@ -2,6 +2,7 @@
 // while the instance's health check fails.
 
 import type { CallOptions, Kvorum, Registration } from '../../client/index.js';
+import { withoutFences } from '../../client/internal.js';
 import { sleepUnlessAborted } from '../common/backoff.js';
 import type { RegisterOptions, ServiceRegistration } from './types.js';
 
@@ -42,7 +43,7 @@ export class InstanceRegistration implements ServiceRegistration {
       (lease) => (this.#isHealthy ? this.#kv.put(key, value, { lease }) : undefined),
       { ttlMs, ...call },
     );
-    if (healthCheck !== undefined) void this.#runHealthCheckLoop();
+    if (healthCheck !== undefined) void withoutFences(() => this.#runHealthCheckLoop());
   }
 
   async close(): Promise<void> {

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
-import { checkArgumentCount } from '../../client/internal.js';
+import { checkArgumentCount, withoutFences } from '../../client/internal.js';
 import {
   checkFunction,
   checkKeepMs,
@@ -127,6 +127,6 @@ function createBackgroundSweeper(kv: Kvorum, sweeper: Sweeper): () => void {
   return () => {
     if (kv.clock.nowMs() < dueMs) return;
     dueMs = Infinity;
-    void sweep();
+    void withoutFences(sweep);
   };
 }

@@ -28,7 +28,7 @@ describe('compared with a plain collection', () => {
 
   function perform(kv: Kvorum, users, { kind, id, age, options, hasLostGuard }: Call): Promise<unknown> {
     const value = { email: id, team: 'a', age };
-    const guard = hasLostGuard ? { key: 'lock', token: 1 } : undefined;
+    const guard = hasLostGuard ? { key: 'lock', token: 1 } : null;
     const addAge = (user) => user && { ...user.value, age: user.value.age + age };
     const calls = {
       put: () => users.put(id, value, { ...options, guard }),
@@ -214,7 +214,7 @@ describe('the writes of one id', () => {
       const users = indexedUsers(kv);
       const held = await kv.lock('lock');
       const lost = { key: held.key, token: held.token + 1 };
-      const guards = [undefined, undefined, lost, held, held, lost, held];
+      const guards = [null, null, lost, held, held, lost, held];
       const results = await Promise.allSettled(guards.map((guard) => users.delete('1', { guard })));
       expect(results.map(({ status }) => status === 'rejected')).toEqual(guards.map((guard) => guard === lost));
     }));

@@ -93,7 +93,7 @@ describe('a fault of the instance that writes', () => {
       const call = world.service('list', (kv) => (item: string) => {
         const add = async (guard: Parameters<Parameters<Kvorum['withLock']>[1]>[0]) => {
           const items = new Set((await kv.get('list'))?.json() as string[] | undefined).add(item);
-          await kv.put('list', JSON.stringify([...items]), isGuarded ? { guard } : {});
+          await kv.put('list', JSON.stringify([...items]), { guard: isGuarded ? guard : null });
         };
         return kv.withLock('locks/list', add, { ttlMs });
       });

@@ -37,7 +37,7 @@ import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from 
 import { createUndeclaredIndexCheck } from './undeclared.js';
 import type { QueuedWrite, WriteQueues } from './write-queues.js';
 import { IndexWriter, type PreparedWrite } from './writer.js';
-import { omitUndefined } from '../../calls/undefined-fields.js';
+import { fenceWrite } from '../../calls/fences.js';
 
 /** The plain collection, and those of its private parts that a write needs. */
 export interface IndexedSource<Value, Input> {
@@ -172,14 +172,16 @@ export class IndexedCollectionClient<
     ttlMs: number | null,
     options: SetTtlOptions = check.noOptions,
   ): Promise<PutResult | undefined> {
-    const { plain, writeQueues } = this.#source;
+    const { client, plain, writeQueues } = this.#source;
     const key = check.checkKey(this.#source.keyOf(id));
     const given = check.checkOptions(options, 'setTtl');
     const { timeoutMs, signal } = given;
     const ttlChange = ttlMs === null ? 'remove' : 'set';
-    return writeQueues.run({ operation: 'setTtl', key, ttlChange, timeoutMs, signal }, (turn) => ({
-      send: () => plain.setTtl(id, ttlMs, { ...given, timeoutMs: turn.timeLeftMs() }),
-    }));
+    return fenceWrite(client, given, (fenced) =>
+      writeQueues.run({ operation: 'setTtl', key, ttlChange, timeoutMs, signal }, (turn) => ({
+        send: () => plain.setTtl(id, ttlMs, { ...fenced, timeoutMs: turn.timeLeftMs() }),
+      })),
+    );
   }
 
   async getBy(
@@ -290,11 +292,14 @@ export class IndexedCollectionClient<
   /** Runs a write as a transaction, after this client's earlier writes of the record. */
   #transact<T>(write: QueuedWrite, options: WriteOptions, change: RecordChange<T>): Promise<TransactResult<T>> {
     const { client, writeQueues } = this.#source;
-    const { timeoutMs, signal, guard } = options;
-    check.checkGuard(guard);
+    const { timeoutMs, signal } = options;
+    check.checkGuard(options.guard);
     this.#checkForUndeclaredIndexes();
-    return writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
-      planChange(client, write, turn, omitUndefined({ signal, guard }), change),
+    // Another write may start this one's dry run, so the guard must not depend on the asynchronous context.
+    return fenceWrite(client, options, ({ guard = null }) =>
+      writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
+        planChange(client, write, turn, { signal, guard }, change),
+      ),
     );
   }
 
@@ -316,7 +321,7 @@ export class IndexedCollectionClient<
       run: async (scope) => {
         const found = await (await prepare(scope))(accepts);
         // A failed guard takes precedence over a failed condition, and only a commit checks the guard.
-        if (!accepts(found) && given.guard !== undefined)
+        if (!accepts(found) && given.guard)
           scope.expect({ key: this.prefix + id, modRevision: found?.modRevision ?? 0 });
         return found;
       },

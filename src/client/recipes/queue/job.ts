@@ -12,6 +12,7 @@ import type { Transaction } from '../../transactions/types.js';
 import { commitWithoutResults, retryTxn } from '../retry-txn.js';
 import type { Job } from '../types.js';
 import type { Claim } from './claimer.js';
+import { withoutFences } from '../../calls/fences.js';
 
 export class OpenJob implements Job {
   readonly key: string;
@@ -58,7 +59,7 @@ export class OpenJob implements Job {
 
   async giveBack(options: WriteOptions = {}): Promise<void> {
     if (this.#hasEnded) return;
-    await commitWithoutResults(this.#kv, this.#unclaimTransaction, options);
+    await commitWithoutResults(this.#kv, this.#unclaimTransaction, checkOptions(options, 'txn'));
     this.#end();
   }
 
@@ -70,7 +71,7 @@ export class OpenJob implements Job {
 
   /** Signals the worker to stop. */
   abort(reason: unknown): void {
-    this.#controller.abort(reason);
+    withoutFences(() => this.#controller.abort(reason));
   }
 
   async #giveBackEventually(): Promise<void> {

@@ -1,0 +1,114 @@
+// Guards the writes that a client makes inside the functions of its `withLock` and `lead` calls. The asynchronous
+// context says which of those functions a write comes from.
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { fromByteString } from '../../base/bytes.js';
+import type { Guard as CommandGuard, Revision } from '../../kv/commands.js';
+import { checkGuard } from '../arguments.js';
+import type { Guard, WriteOptions } from '../options.js';
+import { sharedValue } from '../runtime/shared-state.js';
+
+/** The enclosing fences, innermost first. All copies of the package share it, so that any kit can leave them. */
+const enclosingFences = sharedValue('enclosingFences', () => new AsyncLocalStorage<readonly Fence[] | undefined>());
+
+/** One run of a function under a lock. */
+export class Fence {
+  readonly guard: CommandGuard;
+  /** `undefined` once the fence has ended, so that a context that outlives it does not retain the client. */
+  #client: object | undefined;
+  #writeCount = 0;
+  #onDrained: (() => void) | undefined;
+
+  constructor(client: object, guard: CommandGuard) {
+    this.#client = client;
+    this.guard = guard;
+  }
+
+  covers(client: object): boolean {
+    return this.#client === client;
+  }
+
+  run<T>(fn: () => T): T {
+    const outer = enclosingFences.getStore()?.filter((fence) => fence.#client !== undefined) ?? [];
+    return enclosingFences.run([this, ...outer], fn);
+  }
+
+  /** Leaves later writes unfenced. If writes are in flight, it returns a promise of their end. Call it only once. */
+  end(): Promise<void> | undefined {
+    this.#client = undefined;
+    return this.#writeCount === 0 ? undefined : new Promise((resolve) => (this.#onDrained = resolve));
+  }
+
+  track(write: Promise<unknown>): void {
+    this.#writeCount++;
+    write.then(this.#onWriteEnded, this.#onWriteEnded);
+  }
+
+  readonly #onWriteEnded = (): void => {
+    if (--this.#writeCount === 0) this.#onDrained?.();
+  };
+}
+
+/** The `guard` option of a fenced write: the caller's own guard, if any, and those of the enclosing locks. */
+export class FencedGuard implements Guard {
+  /** The guard that the command carries. */
+  readonly first: CommandGuard;
+  /** The guards that become compares. */
+  readonly others: readonly CommandGuard[];
+  /** Whether `first` is the caller's own. */
+  readonly hasOwn: boolean;
+  readonly #brand = true;
+
+  constructor(first: CommandGuard, hasOwn: boolean, fences: readonly Fence[]) {
+    this.first = first;
+    this.hasOwn = hasOwn;
+    this.others = fences
+      .map(({ guard }) => guard)
+      .filter(({ key, createRevision }) => key !== first.key || createRevision !== first.createRevision);
+  }
+
+  /** Unlike `instanceof`, it cannot run the traps of a caller's proxy. */
+  static is(guard: unknown): guard is FencedGuard {
+    return typeof guard === 'object' && guard !== null && #brand in guard;
+  }
+
+  get key(): string {
+    return fromByteString(this.first.key).toString();
+  }
+
+  get token(): Revision {
+    return this.first.createRevision;
+  }
+}
+
+/** The guard that the command of a write carries. */
+export function commandGuardOf({ guard }: WriteOptions): CommandGuard | undefined {
+  return FencedGuard.is(guard) ? guard.first : checkGuard(guard);
+}
+
+/** Whether the calling code may be inside a fence. It is cheaper than `fenceWrite`. */
+export function mayBeFenced(): boolean {
+  return enclosingFences.getStore() !== undefined;
+}
+
+/**
+ * Calls `write` with the guards of the locks of `client` that enclose the calling code, and delays their release until it
+ * has ended. Call it before the first `await` of a write, because the function of a lock may end meanwhile.
+ */
+export function fenceWrite<Options extends WriteOptions, T>(
+  client: object,
+  options: Options,
+  write: (options: Options) => Promise<T>,
+): Promise<T> {
+  const fences = enclosingFences.getStore()?.filter((fence) => fence.covers(client));
+  if (fences?.[0] === undefined || options.guard === null || FencedGuard.is(options.guard)) return write(options);
+  const own = checkGuard(options.guard);
+  const pending = write({ ...options, guard: new FencedGuard(own ?? fences[0].guard, own !== undefined, fences) });
+  for (const fence of fences) fence.track(pending);
+  return pending;
+}
+
+/** Runs work that is shared or continues in the background, so that it does not depend on the locks of whoever starts it. */
+export function withoutFences<T>(work: () => T): T {
+  return mayBeFenced() ? enclosingFences.run(undefined, work) : work();
+}

@@ -1,0 +1,126 @@
+// Sends a write with its guards. A command carries only one guard, so a write with more becomes a transaction that
+// compares the others.
+
+import { KvorumError } from '../../base/errors.js';
+import type { ClientOperation, Compare, Guard, TransactionOperation, TransactionStep } from '../../kv/commands.js';
+import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
+import type { Requester } from '../history/calls.js';
+import type { WriteOptions } from '../options.js';
+import { buildOutcome } from '../transactions/operations.js';
+import { formatKey } from './call-errors.js';
+import { commandGuardOf, FencedGuard } from './fences.js';
+
+/** Reports a failed guard to its lock, and returns the error for the write. */
+type GuardFailureHandler = (guard: Guard, error: KvorumError) => Promise<KvorumError>;
+
+const fenceAdvice =
+  'a write inside withLock or lead needs that lock; pass guard: null if it does not, as in a cleanup or a shared batcher';
+
+/** Like `Requester.call`, its methods resolve with the error of a failed request. */
+export class GuardedWrites {
+  readonly #call: Requester['call'];
+  readonly #onGuardFailed: GuardFailureHandler;
+
+  constructor(call: Requester['call'], onGuardFailed: GuardFailureHandler) {
+    this.#call = call;
+    this.#onGuardFailed = onGuardFailed;
+  }
+
+  write(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
+    const guard = commandGuardOf(options);
+    if (guard === undefined) return this.#call<'write'>({ kind: 'write', operation }, options);
+    if (listOtherGuards(options).length > 0) return this.#writeWithOtherGuards(operation, guard, options);
+    return this.#writeWithGuard(operation, guard, options);
+  }
+
+  commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse | KvorumError> {
+    const guard = commandGuardOf(options);
+    if (guard === undefined) return this.#call<'transaction'>({ kind: 'transaction', operation }, options);
+    return this.#commitWithGuards(operation, guard, options);
+  }
+
+  async #writeWithGuard(
+    operation: ClientOperation,
+    guard: Guard,
+    options: WriteOptions,
+  ): Promise<WriteResponse | KvorumError> {
+    const response = await this.#call<'write'>({ kind: 'write', operation, guard }, options);
+    return response instanceof KvorumError ? this.#explain(response, guard, options) : response;
+  }
+
+  async #commitWithGuards(
+    operation: TransactionOperation,
+    guard: Guard,
+    options: WriteOptions,
+  ): Promise<TransactionResponse | KvorumError> {
+    const request = { kind: 'transaction', operation: withOtherGuards(operation, options), guard } as const;
+    const response = await this.#call<'transaction'>(request, options);
+    if (response instanceof KvorumError) return this.#explain(response, guard, options);
+    const others = listOtherGuards(options);
+    if (others[0] === undefined) return response;
+    if (response.path.charCodeAt(0) === 1) return { ...response, path: response.path.slice(1) };
+    const isLost = ({ createRevision }: Guard, at: number): boolean =>
+      response.results[at]?.records[0]?.createRevision !== createRevision;
+    const lost = others.find(isLost) ?? others[0];
+    const message = `the guard ${formatKey(lost.key)} with token ${lost.createRevision} no longer holds; nothing was changed`;
+    return this.#explain(new KvorumError('GUARD_FAILED', message), lost, options);
+  }
+
+  async #writeWithOtherGuards(
+    operation: ClientOperation,
+    guard: Guard,
+    options: WriteOptions,
+  ): Promise<WriteResponse | KvorumError> {
+    const transaction = toTransaction(operation);
+    const response = await this.#commitWithGuards(transaction ?? emptyTransaction, guard, options);
+    if (response instanceof KvorumError) return response;
+    // An operation that cannot be a step follows the check of its other guards.
+    if (transaction === undefined) return this.#writeWithGuard(operation, guard, options);
+    const { succeeded, results } = buildOutcome(transaction, response);
+    const { requestId, revision } = response;
+    const current = succeeded ? undefined : response.results[0]?.records[0];
+    const count = results[0]?.deleted ?? Number(succeeded);
+    return { kind: 'written', requestId, code: succeeded ? 'OK' : 'CONFLICT', revision, count, current };
+  }
+
+  async #explain(error: KvorumError, guard: Guard, { guard: given }: WriteOptions): Promise<KvorumError> {
+    if (error.code !== 'GUARD_FAILED') return error;
+    const explained = await this.#onGuardFailed(guard, error);
+    if (!FencedGuard.is(given) || (given.hasOwn && guard === given.first)) return explained;
+    const { message, outcome, details } = explained;
+    return new KvorumError('GUARD_FAILED', `${message}; ${fenceAdvice}`, { outcome, details });
+  }
+}
+
+/** The transaction as it is sent. If one of the other guards fails, it reads their keys to find out which. */
+export function withOtherGuards(operation: TransactionOperation, options: WriteOptions): TransactionOperation {
+  const others = listOtherGuards(options);
+  if (others.length === 0) return operation;
+  return {
+    kind: 'transaction',
+    compare: others.map(({ key, createRevision }) => equals('createRevision', key, createRevision)),
+    success: [operation],
+    failure: others.map(({ key }) => ({ kind: 'get', key })),
+  };
+}
+
+function listOtherGuards({ guard }: WriteOptions): readonly Guard[] {
+  return FencedGuard.is(guard) ? guard.others : [];
+}
+
+const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
+
+/** Returns `undefined` for an operation that cannot be a step. A failed condition reads the current entry. */
+function toTransaction(operation: ClientOperation): TransactionOperation | undefined {
+  if (operation.kind === 'deleteRange') return { ...emptyTransaction, success: [operation] };
+  if (operation.kind !== 'put' && operation.kind !== 'delete') return undefined;
+  const { condition, ...step } = operation;
+  const success: TransactionStep[] = [step];
+  if (condition === undefined) return { ...emptyTransaction, success };
+  const compare = [equals('modRevision', step.key, condition.revision)];
+  return { kind: 'transaction', compare, success, failure: [{ kind: 'get', key: step.key }] };
+}
+
+function equals(kind: 'createRevision' | 'modRevision', of: string, number: number): Compare {
+  return { kind, of, relation: '=', number };
+}
