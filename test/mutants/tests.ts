@@ -51,10 +51,11 @@ export async function runUnmutated(file: string, names: readonly string[]): Prom
 /** Returns those of the tests that their files do not declare. Loads the files, but runs no test. */
 export async function findMissingTests(tests: readonly KillingTest[]): Promise<KillingTest[]> {
   const files = [...new Set(tests.map(({ file }) => file))];
-  const options = ['--config', config, '--no-isolate', '--maxWorkers', '1', '--silent', '--json'];
+  // Static parsing would miss the titles of `test.each`.
+  const options = ['--config', config, '--no-static-parse', '--no-isolate', '--maxWorkers', '1', '--silent', '--json'];
   const output = await outputOf([vitest, 'list', ...files, ...options], {});
   const declared = JSON.parse(output) as { readonly file: string; readonly name: string }[];
-  // The list joins suites and title with " > ", where a name pattern sees a space.
+  // The list joins suites and title with " > ", where the name of a killing test has a space.
   const plain = (name: string): string => name.replaceAll(' > ', ' ');
   return tests.filter(
     ({ file, name }) => !declared.some((one) => one.file.endsWith(file) && plain(one.name).endsWith(plain(name))),
@@ -66,8 +67,14 @@ async function resultsOf(
   names: readonly string[],
   sourcesPath: string | undefined,
 ): Promise<TestResult[]> {
-  const pattern = `(${names.map((name) => name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`;
-  const options = ['--config', config, '--reporter', 'json', '--silent', '--testNamePattern', pattern];
+  // Vitest matches the pattern against suites and title joined with " > ".
+  const patternOf = (name: string): string =>
+    name
+      .split(' ')
+      .map((word) => RegExp.escape(word))
+      .join(' (?:> )?');
+  const pattern = `(${names.map(patternOf).join('|')})$`;
+  const options = ['--config', config, '--silent', '--testNamePattern', pattern];
   const output = await outputOf([vitest, 'run', ...options, file], { KVORUM_PATCHED_SOURCES: sourcesPath });
   // If there is no report, the process has printed the reason to stderr.
   const { testResults } = JSON.parse(output || '{ "testResults": [] }') as Report;
