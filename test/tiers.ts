@@ -55,7 +55,7 @@ export const longestFiles: readonly string[] = [
   'test/sim/restored.slow.test.ts',
   'test/cli/mirror.slow.test.ts',
   'test/gateway/etcd/simulation.slow.test.ts',
-  'test/gateway/http-simulation.test.ts',
+  'test/gateway/http-simulation.slow.test.ts',
   'test/sim/transact-random.slow.test.ts',
   'test/storage/wal-corruption.slow.test.ts',
 ];

@@ -2,7 +2,7 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const onCluster = (name: string): KillingTest => ({ file: 'test/server/replica/availability.test.ts', name });
+const onCluster = (name: string): KillingTest => ({ file: 'test/server/replica/availability.slow.test.ts', name });
 
 export const availabilityMutants: readonly Mutant[] = [
   {

@@ -50,7 +50,7 @@ export const clientCallMutants: readonly Mutant[] = [
     id: 'CC9',
     name: 'keys count once below the format level that introduced it',
     test: {
-      file: 'test/kv/key-count.test.ts',
+      file: 'test/kv/key-count.slow.test.ts',
       name: 'a key that is compared and written counts twice until the cluster is upgraded, and once after that',
     },
     edits: [

@@ -6,7 +6,7 @@ import { mutant, type Mutant } from './mutant.js';
 const change = 'kv/write-txn.ts';
 const gc = 'kv/gc.ts';
 const paceTest = {
-  file: 'test/server/replica/gc-pace.test.ts',
+  file: 'test/server/replica/gc-pace.slow.test.ts',
   name: 'removal skips its pauses from when a compaction overtakes it until it has caught up',
 };
 

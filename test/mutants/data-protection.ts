@@ -2,7 +2,7 @@
 
 import { mutant, type Mutant, type TestReference } from './mutant.js';
 
-const ofQuota = (name: string): TestReference => ['test/server/resources/store-quota.test.ts', name];
+const ofQuota = (name: string): TestReference => ['test/server/resources/store-quota.slow.test.ts', name];
 const ofSchedule = (name: string): TestReference => ['test/server/backup/scheduled-backups.test.ts', name];
 const ofSalvage = (name: string): TestReference => ['test/server/backup/salvage.test.ts', name];
 

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.js';
 
 const sender = 'server/relay/sender.ts';
 const receiver = 'server/relay/receiver.ts';
-const backendTests = 'test/gateway/backend.test.ts';
+const backendTests = 'test/gateway/backend.slow.test.ts';
 const relayTests = 'test/server/relay/relay.test.ts';
 const carriesIdentity = {
   file: relayTests,

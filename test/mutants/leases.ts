@@ -59,7 +59,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QE2',
     name: 'the key records of an ended lease stay in the store',
     test: {
-      file: 'test/kv/deadline-pages.test.ts',
+      file: 'test/kv/deadline-pages.slow.test.ts',
       name: 'an ended lease leaves no key record behind, and its id can be granted again before the flush',
     },
     edits: [{ file: table, find: 'if (dirtyKeys?.has(key) !== true)', replace: 'if (dirtyKeys === undefined)' }],
@@ -68,7 +68,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP1',
     name: 'a restart loses the deadlines stored in pages',
     test: {
-      file: 'test/kv/deadline-pages.test.ts',
+      file: 'test/kv/deadline-pages.slow.test.ts',
       name: 'renewed leases use one record per page and keep their deadlines after a restart',
     },
     edits: [{ file: pages, find: 'lease.deadlineMs = deadlineMs;', replace: '' }],
@@ -77,7 +77,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP2',
     name: 'a lease that has ended stays in its page',
     test: {
-      file: 'test/kv/deadline-pages.test.ts',
+      file: 'test/kv/deadline-pages.slow.test.ts',
       name: 'records and their hash do not depend on when flushes and restarts happen',
     },
     edits: [{ file: table, find: 'this.deadlinePages.remove(lease);', replace: '' }],
@@ -86,7 +86,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'QP3',
     name: 'a lease record stores the deadline as of the time it is written',
     test: {
-      file: 'test/kv/deadline-pages.test.ts',
+      file: 'test/kv/deadline-pages.slow.test.ts',
       name: 'records and their hash do not depend on when flushes and restarts happen',
     },
     edits: [
@@ -100,7 +100,7 @@ export const leaseMutants: readonly Mutant[] = [
   {
     id: 'QP4',
     name: 'pages are written at a level that older software reads',
-    test: { file: 'test/kv/deadline-pages.test.ts', name: 'an earlier format level writes no pages' },
+    test: { file: 'test/kv/deadline-pages.slow.test.ts', name: 'an earlier format level writes no pages' },
     edits: [
       {
         file: table,
@@ -113,7 +113,7 @@ export const leaseMutants: readonly Mutant[] = [
     id: 'G6',
     name: 'a holder trusts only its monotonic clock',
     test: {
-      file: 'test/client/fencing.test.ts',
+      file: 'test/client/fencing.slow.test.ts',
       name: 'a holder whose clock was suspended with it writes nothing more (Jepsen, etcd 3.4.3)',
     },
     edits: [{ file: 'client/engine/liveness.ts', find: ', now.wallMs - since.wallMs)', replace: ')' }],

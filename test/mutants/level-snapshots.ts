@@ -9,7 +9,7 @@ const writer = 'server/replica/store-writer.ts';
 const rebuild = 'server/lifecycle/store-rebuild.ts';
 
 const onLevel = (name: string): TestReference => ['test/storage/leveldb-snapshots.test.ts', name];
-const ofScans = (name: string): TestReference => ['test/storage/leveldb-history-scanner.test.ts', name];
+const ofScans = (name: string): TestReference => ['test/storage/leveldb-history-scanner.slow.test.ts', name];
 const ofPins = (name: string): TestReference => ['test/server/replica/history-pins.test.ts', name];
 const ofRebuild = (name: string): TestReference => ['test/server/lifecycle/store-rebuild.test.ts', name];
 const newestValue = onLevel('returns the newest value after compactions that ran during a slow read');

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.js';
 
 const nextMembers = 'server/members/conf-change.ts';
 const transfers = 'server/members/leadership-transfers.ts';
-const commands = 'test/sim/member-commands.test.ts';
+const commands = 'test/sim/member-commands.slow.test.ts';
 const leadership = 'test/raft/applied-leadership.test.ts';
 
 export const memberCommandMutants: readonly Mutant[] = [

@@ -186,7 +186,7 @@ export const memberMutants: readonly Mutant[] = [
     name: 'a new leader counts a dead member as recently active',
     // A removal probes the voters first, which masks this bug.
     test: {
-      file: 'test/sim/member-commands.test.ts',
+      file: 'test/sim/member-commands.slow.test.ts',
       name: 'is refused by a new leader if it needs a connected member that has not responded',
     },
     edits: [

@@ -108,7 +108,7 @@ export const memoryMutants: readonly Mutant[] = [
       },
     ],
     test: {
-      file: 'test/kv/memtable.test.ts',
+      file: 'test/kv/memtable.slow.test.ts',
       name: 'a version that was read stays valid when its block is reused',
     },
   },

@@ -3,7 +3,7 @@
 import type { KillingTest, Mutant } from './mutant.js';
 
 const policy = 'server/members/priority-policy.ts';
-const onCluster = (name: string): KillingTest => ({ file: 'test/server/members/preferred-leader.test.ts', name });
+const onCluster = (name: string): KillingTest => ({ file: 'test/server/members/preferred-leader.slow.test.ts', name });
 
 export const priorityMutants: readonly Mutant[] = [
   {

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.js';
 
 type Row = readonly [name: string, file: string, find: string, replace: string, testFile: string, test: string];
 
-const quotaTests = 'test/server/resources/store-quota.test.ts';
+const quotaTests = 'test/server/resources/store-quota.slow.test.ts';
 const verifierTests = 'test/backup/verifier.slow.test.ts';
 const altered = 'a backup with correct checksums is rejected for each kind of missing or altered content';
 

@@ -34,7 +34,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'BR1t',
     name: 'two restores of a test cluster within one second get the same revisions',
     test: {
-      file: 'test/testing/test-cluster-ready.test.ts',
+      file: 'test/testing/test-cluster-ready.slow.test.ts',
       name: 'backups can be restored again and again in any order, and no revision is reused',
     },
     edits: [{ file: offset, find: 'Math.max(aboveIssued,', replace: 'Math.max(0,' }],

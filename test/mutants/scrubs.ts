@@ -6,7 +6,7 @@ const blocks = 'test/storage/leveldb-blocks.test.ts';
 const gate = 'storage/leveldb/compaction-gate.ts';
 const reclaimer = 'storage/leveldb/reclaimer.ts';
 const gateTest = 'test/storage/leveldb-compaction-gate.test.ts';
-const reclaimTest = 'test/storage/leveldb-reclaim.test.ts';
+const reclaimTest = 'test/storage/leveldb-reclaim.slow.test.ts';
 const merger = 'storage/leveldb/overlap-merger.ts';
 const scrub = 'test/storage/leveldb-scrub.test.ts';
 
@@ -43,7 +43,7 @@ export const scrubMutants: readonly Mutant[] = [
     'SC7',
     'space is reclaimed by the number of records alone',
     [reclaimer, 'if (bytes < garbageBytesMin) return false;', 'if (bytes >= 0) return false;'],
-    ['test/storage/leveldb-reclaim.test.ts', 'deletions add up over batches'],
+    ['test/storage/leveldb-reclaim.slow.test.ts', 'deletions add up over batches'],
   ),
   mutant(
     'SC8',
@@ -67,13 +67,13 @@ export const scrubMutants: readonly Mutant[] = [
     'SC12',
     'keys with a long common prefix are compacted in one slice',
     [reclaimer, 'const boundaryKeyPrefixBytes = ', 'const boundaryKeyPrefixBytes = 128; //'],
-    ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
+    ['test/storage/leveldb-reclaim.slow.test.ts', 'keys with a long common prefix are compacted in slices'],
   ),
   mutant(
     'SC13',
     'each slice boundary is longer than the last',
     [reclaimer, 'const middle = splitPointBetween(low, high);', 'const middle = (low + high) / 2n;'],
-    ['test/storage/leveldb-reclaim.test.ts', 'keys with a long common prefix are compacted in slices'],
+    ['test/storage/leveldb-reclaim.slow.test.ts', 'keys with a long common prefix are compacted in slices'],
   ),
   mutant(
     'SC14',

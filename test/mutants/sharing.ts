@@ -21,6 +21,9 @@ export const sharingMutants: readonly Mutant[] = [
     id: 'SHARE6',
     name: 'a refused write gets a new sequence although an earlier copy may take effect',
     edits: [{ file: 'client/engine/sessions.ts', find: ' && !request.mayHaveEffect', replace: '' }],
-    test: { file: 'test/client/rate-limit.test.ts', name: 'keeps its sequence while an earlier copy may take effect' },
+    test: {
+      file: 'test/client/rate-limit.slow.test.ts',
+      name: 'keeps its sequence while an earlier copy may take effect',
+    },
   },
 ];

@@ -2,7 +2,7 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const onSlowStore = (name: string): KillingTest => ({ file: 'test/server/api/slow-disk.test.ts', name });
+const onSlowStore = (name: string): KillingTest => ({ file: 'test/server/api/slow-disk.slow.test.ts', name });
 const onStorage = (name: string): KillingTest => ({ file: 'test/storage/slow-reads.test.ts', name });
 
 export const slowDiskMutants: readonly Mutant[] = [

@@ -8,6 +8,7 @@ import { corruptionFromError } from '../../src/storage/data-dir/corruption-marke
 import { createWal, type Wal, type WalUnit } from '../../src/storage/wal/wal.js';
 import { segmentHeaderBytes } from '../../src/storage/wal/format.js';
 import { listSegments, segmentPath } from '../../src/storage/wal/segments.js';
+import { iterations } from '../iterations.js';
 import { Contents } from './fault-disk.js';
 import { describeState, readAll, readState, randomWrite, WalModel, World } from './wal-world.js';
 
@@ -171,7 +172,7 @@ describe('the state after a restart', () => {
   });
 
   it('matches the model over many restarts', () => {
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = 1; seed <= iterations(25, 10); seed++) {
       const world = newWorld(seed);
       const model = new WalModel();
       model.apply(first);

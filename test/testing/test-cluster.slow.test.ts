@@ -1,4 +1,4 @@
-// Tests the test cluster's virtual time, methods and argument checks. test-cluster-end.test.ts covers closing
+// Tests the test cluster's virtual time, methods and argument checks. test-cluster-end.slow.test.ts covers closing
 // it.
 
 import { afterEach, describe, expect, test, vi } from 'vitest';

@@ -15,11 +15,12 @@ import type { WatchFrame } from '../../src/wire/clients/watches.js';
 import type { SnapshotFrame } from '../../src/wire/snapshots/frames.js';
 
 import type { WireValue } from '../../src/wire/values.js';
+import { iterations } from '../iterations.js';
 import { keepingPutOf, transactionOf } from '../kv/model-transactions.js';
 import { memberResponses, memberRequests } from './member-frames.js';
 import { tagOf } from './principals.js';
 
-export const runs = { numRuns: 300 };
+export const runs = { numRuns: iterations(300, 100) };
 
 const edges = [0, 1, 31, 32, 63, 64, 127, 128, 255, 256, 65_535, 65_536, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
 
