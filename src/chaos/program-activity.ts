@@ -2,16 +2,9 @@
 // and elections, and the kit's registrations. No side effects.
 
 import type { Entry } from '../client/index.js';
+import { isRegistration } from '../kit/overview/key-classifier.js';
 
 type StoredValue = Pick<Entry, 'value' | 'leaseId'>;
-
-/** The kit's keys have the user's prefixes, so each is recognized by the end of its key and the start of its value. */
-const kitRegistrations = [
-  { name: 'task worker', hasLease: true, key: /w\/[^/]+$/, value: /^\{"format":\d/ },
-  { name: 'service instance', hasLease: true, key: /[0-9a-f]{32}$/, value: /^\{"address":/ },
-  { name: 'log settings', hasLease: false, key: /about$/, value: /"floor":"/ },
-  { name: 'follower cursor', hasLease: false, key: /c\/[^/]+\/cursor$/, value: /"kind":"(follow|on)"/ },
-] as const;
 
 const inspectedBytesMax = 200;
 const ignoredKeysMax = 100_000;
@@ -49,10 +42,5 @@ export class ProgramActivity {
 
 function isLockOrRegistration(key: string, { value, leaseId }: StoredValue): boolean {
   if (leaseId !== 0 && key.endsWith(`/${leaseId.toString(16)}`)) return true;
-  return kitRegistrations.some(
-    (pattern) =>
-      pattern.hasLease === (leaseId !== 0) &&
-      pattern.key.test(key) &&
-      pattern.value.test(decoder.decode(value.subarray(0, inspectedBytesMax))),
-  );
+  return isRegistration(key, decoder.decode(value.subarray(0, inspectedBytesMax)), leaseId !== 0);
 }

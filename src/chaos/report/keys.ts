@@ -1,12 +1,12 @@
 // Renders the history of the programs' keys for the chaos report, in one table with the faults and the programs'
 // exits. `key-filter.js` filters it in the browser. No side effects.
 
+import { KeyClassifier } from '../../kit/overview/key-classifier.js';
 import { partitionPoint } from '../../base/collections.js';
 import { formatCount, formatNumber, formatPreciseTime } from '../format.js';
 import { keptChangesPerEnd, type KeyChange, type KeyHistory } from '../key-history.js';
 import type { ChaosEvidence } from '../run.js';
 import { escapeHtml } from './html.js';
-import { findKitKeys } from './kit-keys.js';
 import { findPrintedKeys } from './printed-keys.js';
 
 interface Row {
@@ -52,7 +52,11 @@ export function renderKeyHistory(evidence: ChaosEvidence): string {
 
 /** Keeps as many changes from each end as the size limit allows, and marks where the others were. */
 function renderChanges(history: KeyHistory, evidence: ChaosEvidence): { rows: Row[]; omittedCount: number } {
-  const kitKeys = findKitKeys(history.changes);
+  const classifier = new KeyClassifier();
+  for (const { key, value } of history.changes) classifier.learn(key, value);
+  const kitKeys = new Set(
+    history.changes.map(({ key }) => key).filter((key) => classifier.classify(key) !== undefined),
+  );
   const printedKeys = findPrintedKeys(history.changes, evidence.programs ?? []);
   const flagsOf = (key: string): string =>
     `${kitKeys.has(key) ? ' data-kit' : ''}${printedKeys.has(key) ? ' data-printed' : ''}`;

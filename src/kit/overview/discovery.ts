@@ -5,6 +5,7 @@ import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { tryDecodeUtf8 } from '../../base/escapes.js';
 import type { Entry } from '../../client/index.js';
 import { parseInstance } from '../service/layout.js';
+import { namesByKind } from './key-classifier.js';
 
 export interface KitResource {
   readonly kind: 'log' | 'queue' | 'service';
@@ -41,26 +42,6 @@ const skippedDirectory = 'kvorum/requests/';
 /** A prefix may end in any separator, so `jobs:t/` is the child `t/` of the prefix `jobs:`. */
 const childPattern = /^(.*[^\p{L}\p{N}])([a-z]+\/|about)$/su;
 export const indexNames = ['q/', 'at/', 'kw/', 'run/', 'dead/', 'x/'];
-/** The directories that hold no other queue or log. The followers of a log, in `c/`, can have task queues. */
-export const ownNamesByKind = {
-  log: ['e/', 's/', 'f/'],
-  queue: [
-    ...indexNames,
-    't/',
-    'j/',
-    'h/',
-    'm/',
-    'k/',
-    'kh/',
-    'loc/',
-    'w/',
-    'cron/',
-    'ct/',
-    'cancel/',
-    'abandoned/',
-    'overdue/',
-  ],
-};
 
 interface Listing {
   readonly directory: ByteString;
@@ -111,10 +92,11 @@ class LayoutDetector {
     return [{ kind, prefix }];
   }
 
+  /** Whether the directory holds no other queue or log. The followers of a log, in `c/`, can have task queues. */
   owns(directory: ByteString): boolean {
     const { prefix, name } = splitChild(directory);
     const kind = this.#kindByPrefix.get(prefix);
-    return kind !== undefined && ownNamesByKind[kind].includes(name);
+    return kind !== undefined && name !== 'c/' && namesByKind[kind].includes(name);
   }
 }
 

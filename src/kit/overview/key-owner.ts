@@ -5,12 +5,9 @@ import { KvorumError, type Entry, type Kvorum } from '../../client/index.js';
 import { tryParseRecord } from '../common/json-record.js';
 import { LogKeys } from '../log/layout.js';
 import { parseInstance } from '../service/layout.js';
-import { indexNames, ownNamesByKind, type KitResource } from './discovery.js';
+import { indexNames, type KitResource } from './discovery.js';
+import { namesByKind } from './key-classifier.js';
 
-const namesByKind = {
-  log: [...ownNamesByKind.log, 'c/', 'about'],
-  queue: [...ownNamesByKind.queue, 'limits', 'gate', 'fence', 'rescan'],
-};
 /** A name that follows a separator, and is either a directory or the end of the key. */
 const childPattern = /(?<=[^\p{L}\p{N}])[a-z]+(?:\/|$)/gu;
 const cachedPrefixesMax = 1_000;

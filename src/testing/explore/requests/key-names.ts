@@ -1,7 +1,7 @@
-// Puts the keys of locks and of the kit into words. Their prefixes are the user's choice, so they are learned from
-// keys that only the kit writes. The layouts are those of the kit's layout files.
+// Puts the keys of locks and of the kit into words.
 
 import { asBuffer, type ByteString } from '../../../base/bytes.js';
+import { findServicePrefix, KeyClassifier, type KitKey } from '../../../kit/overview/key-classifier.js';
 import { formatKey, type Step } from './steps.js';
 
 export interface StepName {
@@ -61,13 +61,10 @@ const logRules: readonly Rule[] = [
   [/^about$/, 'put', 'store the settings of the log'],
 ];
 
-const queueDirectories =
-  /^((t|q|at|kw|run|dead|x|loc|j|h|m|cancel|abandoned|k|kh|cron|ct|w|overdue)\/|(limits|gate|fence|rescan)$)/;
-const logDirectories = /^([esfc]\/|about$)/;
+const inspectedBytesMax = 4_096;
 
 export class KeyNames {
-  private readonly queuePrefixes = new Set<ByteString>();
-  private readonly logPrefixes = new Set<ByteString>();
+  private readonly kitKeys = new KeyClassifier();
   private readonly lockQueues = new Set<ByteString>();
   private readonly lockByKey = new Map<ByteString, ByteString>();
   private readonly lockByLease = new Map<number | undefined, ByteString>();
@@ -79,17 +76,11 @@ export class KeyNames {
       this.lockByKey.set(key, lock);
       this.lockByLease.set(leaseId, lock);
     }
-    if (value === undefined) return;
-    const queue = /^(.*)(q\/[0-9a-f]\/|w\/[0-9a-f]{16,}|(x|at|ct)\/0[0-9a-f]{11}.+)$/s.exec(key)?.[1];
-    if (queue !== undefined) this.queuePrefixes.add(queue);
-    const log = /^(.*)(about|e\/)$/s.exec(key)?.[1];
-    if (log === undefined) return;
-    const header = parseHeader(value);
-    if ('floor' in header || ('type' in header && 'timeMs' in header)) this.logPrefixes.add(log);
+    if (value !== undefined) this.kitKeys.learn(key, startOf(value));
   }
 
   isDeadLetter({ verb, key }: Step): boolean {
-    return verb === 'put' && [...this.queuePrefixes].some((prefix) => key.startsWith(`${prefix}dead/`));
+    return verb === 'put' && this.kitKeys.classify(key)?.rest.startsWith('dead/') === true;
   }
 
   /** Returns `undefined` for a key of the user's own. */
@@ -98,30 +89,20 @@ export class KeyNames {
     if (lock !== undefined) return fillIn(lockWords[step.verb] ?? '', lock);
     if (step.verb === 'changes' && this.lockQueues.has(step.key))
       return fillIn('check who holds the lock %', step.key.slice(0, -1));
-    if (isRegistration(step)) return fillIn('register under %', step.key.slice(0, -32));
-    return (
-      applyRules(step, this.queuePrefixes, queueDirectories, queueRules) ??
-      applyRules(step, this.logPrefixes, logDirectories, logRules)
-    );
+    const service = step.value && findServicePrefix(step.key, startOf(step.value));
+    if (service !== undefined) return fillIn('register under %', service);
+    const kitKey = this.kitKeys.classify(step.key);
+    return kitKey && applyRules(step, kitKey);
   }
 }
 
-function isRegistration({ key, value }: Step): boolean {
-  if (!/[0-9a-f]{32}$/.test(key)) return false;
-  const header = parseHeader(value);
-  return 'address' in header && 'ttlMs' in header;
+function startOf(value: Uint8Array): string {
+  return asBuffer(value).toString('latin1', 0, inspectedBytesMax);
 }
 
-function applyRules(
-  { verb, key, value }: Step,
-  prefixes: ReadonlySet<ByteString>,
-  directories: RegExp,
-  rules: readonly Rule[],
-): StepName | undefined {
-  const prefix = [...prefixes].find((known) => key.startsWith(known) && directories.test(key.slice(known.length)));
-  if (prefix === undefined) return undefined;
-  for (const [pattern, ruleVerb, words] of rules) {
-    const match = verb === ruleVerb ? pattern.exec(key.slice(prefix.length)) : null;
+function applyRules({ verb, value }: Step, { kind: owner, prefix, rest }: KitKey): StepName {
+  for (const [pattern, ruleVerb, words] of owner === 'queue' ? queueRules : logRules) {
+    const match = verb === ruleVerb ? pattern.exec(rest) : null;
     if (match === null) continue;
     const header = parseHeader(value);
     const template = typeof words === 'string' ? words : words(header);
