@@ -1,8 +1,10 @@
-// Runs before each test file. It seeds the property tests, and records the file's CPU time if a variable asks for it.
+// Runs before each test file. It seeds the property tests, fixes the date of test clusters, and records the file's CPU
+// time if a variable asks for it.
 
 import { appendFileSync, readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { afterAll, expect } from 'vitest';
+import { testDefaults } from '../src/testing/cluster/defaults.js';
 import { readSeed } from './seed.js';
 
 const msPerClockTick = 10;
@@ -19,6 +21,9 @@ function readCpuMs(): number {
 }
 
 fc.configureGlobal({ seed: readSeed() });
+
+// Results must not depend on the day, and a short history exercises compaction.
+Object.assign(testDefaults, { clusterStartMs: 0, exploreStartMs: 1_700_000_000_000, history: 'short' });
 
 const cpuTimesPath = process.env['KVORUM_CPU_TIMES'];
 if (cpuTimesPath) {

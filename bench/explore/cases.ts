@@ -67,7 +67,12 @@ export const cases: readonly Case[] = [
 
 export async function searchCase({ name, hasBug, scenario }: Case, options: ExploreOptions): Promise<CaseResult> {
   try {
-    const { runs, summary } = await explore(scenario, { ...optionsByBug[name], ...options, log: () => undefined });
+    const { runs, summary } = await explore(scenario, {
+      startDate: Date.UTC(2023, 10, 14, 22, 13, 20),
+      ...optionsByBug[name],
+      ...options,
+      log: () => undefined,
+    });
     return { isRight: !hasBug, runs, text: summary };
   } catch (error) {
     const { message } = error as Error;

@@ -5,7 +5,7 @@ import type { KvorumError } from '../../src/client/index.js';
 import { testCluster } from '../../src/testing/index.js';
 
 test.each([
-  [undefined, 'COMPACTED'],
+  ['short', 'COMPACTED'],
   ['production', 'Ada'],
 ] as const)('with the history %s, a read of a deleted value gives %s after four minutes', async (history, expected) => {
   await using cluster = await testCluster({ nodes: 1, history });

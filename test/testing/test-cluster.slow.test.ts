@@ -337,7 +337,7 @@ describe('the same seed and the same calls', () => {
 });
 
 describe('check', () => {
-  const broken = { code: 'INTERNAL', message: expect.stringMatching(/seed 6.*bug.*trace/s) as string };
+  const broken = { code: 'INTERNAL', message: expect.stringMatching(/seed: 6, startDate.*bug.*trace/s) as string };
 
   test('reports replicas that differ', async () => {
     await using c = await testCluster({ seed: 6 });

@@ -8,6 +8,7 @@ import { addedRoundTripMsMax } from '../../server/config/round-trips.js';
 import { timeoutMsMax } from '../../wire/limits.js';
 import { isNodeId, nodeIdRuleText } from '../../wire/node-id.js';
 import type { Machine } from '../../sim/world/machine/machine.js';
+import { testDefaults } from './defaults.js';
 import type { SkipOptions, TestClientOptions, TestClusterOptions } from './types.js';
 
 export const clientsMax = 100;
@@ -27,27 +28,29 @@ export function checkClusterOptions(options: TestClusterOptions): {
   readonly roundTripMs: number;
   readonly isRealTime: boolean;
   readonly productionHistory: boolean;
+  /** `undefined` for the real date. */
   readonly startDateMs: number | undefined;
 } {
   copyOptions(options, 'testCluster', ['nodes', 'seed', 'roundTripMs', 'time', 'startDate', 'history']);
-  const { time = 'virtual', history = 'short' } = options;
+  const { time = 'virtual', history = testDefaults.history } = options;
   if (!['virtual', 'real'].includes(time)) {
     throw invalidArgumentError(`time must be 'virtual' or 'real', not ${describeArgument(time)}`);
   }
   if (!['short', 'production'].includes(history)) {
     throw invalidArgumentError(`history must be 'short' or 'production', not ${describeArgument(history)}`);
   }
+  const defaultStartMs = time === 'real' ? undefined : testDefaults.clusterStartMs;
   return {
     productionHistory: history === 'production',
     isRealTime: time === 'real',
-    startDateMs: options.startDate === undefined ? undefined : checkStartDate(options.startDate),
+    startDateMs: options.startDate === undefined ? defaultStartMs : checkStartDate(options.startDate),
     nodes: checkInteger(options.nodes, 'nodes', 1, membersMax, 3),
     seed: checkInteger(options.seed, 'seed', 0, seedMax, 1),
     roundTripMs: checkInteger(options.roundTripMs, 'roundTripMs', 0, addedRoundTripMsMax, 0),
   };
 }
 
-function checkStartDate(date: unknown): number {
+export function checkStartDate(date: unknown): number {
   const timeMs = date instanceof Date ? date.getTime() : date;
   if (typeof timeMs === 'number' && timeMs >= 0 && timeMs < Date.UTC(2200, 0)) return Math.floor(timeMs);
   throw invalidArgumentError(

@@ -55,9 +55,13 @@ export function compareReplicas({ machines, violations }: World): void {
 }
 
 /** Builds the error that reports `violations`, which must not be empty. */
-export function violationError(violations: readonly Violation[], seed: number, trace: readonly string[]): KvorumError {
+export function violationError(
+  violations: readonly Violation[],
+  repeatOptions: string,
+  trace: readonly string[],
+): KvorumError {
   const [first] = violations;
   const others = violations.length > 1 ? ` (and ${violations.length - 1} more)` : '';
-  const message = `kvorum violated ${first?.id} on ${first?.where}, seed ${seed}: ${first?.message}${others}. This is a bug in kvorum; please report it with the test and this trace:\n${trace.slice(-traceLinesShown).join('\n')}`;
+  const message = `kvorum violated ${first?.id} on ${first?.where}, with ${repeatOptions}: ${first?.message}${others}. This is a bug in kvorum; please report it with the test and this trace:\n${trace.slice(-traceLinesShown).join('\n')}`;
   return new KvorumError('INTERNAL', message, { details: { violations } });
 }

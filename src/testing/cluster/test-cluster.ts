@@ -21,6 +21,7 @@ import { Membership } from './members.js';
 import { realWallMs } from './pacer.js';
 import { faultFreePlan } from './plan.js';
 import { hasSettled } from './readiness.js';
+import { formatRepeatOptions, printIfProcessFails } from './repeat-options.js';
 import { disposedError, PendingCalls, VirtualTime } from './time.js';
 import { ageTtlLeases, hasExpiredDueLeases, type TtlAgingContext } from './ttl-aging.js';
 import { firstClientOrdinal, World } from '../../sim/run/world.js';
@@ -53,9 +54,12 @@ const settleTimeoutMs = 10_000;
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   const settings = check.checkClusterOptions(options);
-  const cluster = new TestCluster(settings);
+  const startDateMs = settings.startDateMs ?? Date.now();
+  if (settings.startDateMs === undefined && !settings.isRealTime)
+    printIfProcessFails(formatRepeatOptions(settings.seed, startDateMs));
+  const cluster = new TestCluster({ ...settings, startDateMs });
   await cluster.waitFor(() => cluster.isReady, { timeoutMs: bootstrapTimeoutMs });
-  if (settings.isRealTime) cluster.followRealTime();
+  if (settings.isRealTime) cluster.followRealTime(settings.startDateMs !== undefined);
   return cluster;
 }
 
@@ -86,6 +90,8 @@ function isTruthy<T>(value: T): value is Exclude<T, Falsy> {
 export class TestCluster implements AsyncDisposable {
   /** The seed that the cluster was created with. */
   readonly seed: number;
+  /** The date at which its clocks started, in Unix milliseconds. Together with the seed, it repeats the run. */
+  readonly startDate: number;
   readonly #world: World;
   readonly #time: VirtualTime;
   readonly #pendingCalls: PendingCalls;
@@ -110,28 +116,29 @@ export class TestCluster implements AsyncDisposable {
     seed,
     nodes,
     roundTripMs,
-    productionHistory = false,
+    productionHistory,
     startDateMs,
   }: {
     readonly seed: number;
     readonly nodes: number;
     readonly roundTripMs: number;
-    readonly productionHistory?: boolean;
-    readonly startDateMs?: number | undefined;
+    readonly productionHistory: boolean;
+    readonly startDateMs: number;
   }) {
     this.#settleAroundSkipMs = settleAroundSkipMs + settleAroundSkipRoundTrips * roundTripMs;
     this.seed = seed;
+    this.startDate = startDateMs;
     const plan = faultFreePlan(seed, nodes);
     this.#world = new World({ ...plan, knobs: { ...plan.knobs, productionHistory } }, 'words');
     this.#time = new VirtualTime(this.#world, () => this.#takeViolationError());
     this.#pendingCalls = new PendingCalls();
     this.#membership = new Membership(this.#world, roundTripMs, (condition) => this.#waitFor(condition, {}));
-    if (startDateMs !== undefined) this.#setDate(startDateMs);
+    // The clients' clocks start at 0 by themselves. The nodes then keep the date of the simulator.
+    if (startDateMs !== 0) this.#setDate(startDateMs);
   }
 
   /** @internal Use the option `time`. */
-  followRealTime(): void {
-    const hasDate = this.#nodeWallOffsetMs === 0;
+  followRealTime(hasDate: boolean): void {
     if (!hasDate) this.#setDate(realWallMs());
     this.#time.followRealTime();
   }
@@ -433,7 +440,7 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Returns a hash of all events so far, as 16 hexadecimal digits. The same seed and the same calls at the
+   * Returns a hash of all events so far, as 16 hexadecimal digits. The same seed, `startDate` and calls at the
    * same virtual times give the same hash.
    */
   hash(): string {
@@ -555,7 +562,7 @@ export class TestCluster implements AsyncDisposable {
     });
     return new KvorumError(
       'TIMEOUT',
-      `the condition did not hold within ${limitMs} ms of virtual time; ${states.join(', ')}`,
+      `the condition did not hold within ${limitMs} ms of virtual time; ${states.join(', ')}; to repeat this run, use ${formatRepeatOptions(this.seed, this.startDate)}`,
     );
   }
 
@@ -576,7 +583,7 @@ export class TestCluster implements AsyncDisposable {
     const violations: readonly Violation[] = this.#world.violations.list;
     if (violations.length === 0) return undefined;
     this.#isViolationReported = true;
-    return violationError(violations, this.seed, this.#world.trace.recentLines);
+    return violationError(violations, formatRepeatOptions(this.seed, this.startDate), this.#world.trace.recentLines);
   }
 
   /** Records a test action in the trace and in the run hash. */
@@ -659,8 +666,9 @@ export class TestCluster implements AsyncDisposable {
   }
 
   static {
-    defineInspectFields(this.prototype, 'TestCluster', ({ seed, nodes, leader, now, events }) => ({
+    defineInspectFields(this.prototype, 'TestCluster', ({ seed, startDate, nodes, leader, now, events }) => ({
       seed,
+      startDate,
       nodes,
       leader,
       now,

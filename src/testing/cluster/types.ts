@@ -16,19 +16,17 @@ export interface TestClusterOptions {
   readonly roundTripMs?: number | undefined;
   /**
    * `'virtual'`, the default, runs as fast as possible while a call is pending, and is deterministic. Use `'real'` if
-   * the code under test does real I/O: time then passes continuously, no faster than the real clock, and the wall
-   * clocks start at `Date.now()` by default.
+   * the code under test does real I/O: time then passes continuously, no faster than the real clock.
    */
   readonly time?: 'virtual' | 'real' | undefined;
   /**
-   * The date at which the wall clocks start, as a `Date` or in Unix milliseconds. Use `Date.now()` if the code under test
-   * computes times from the real date; such a run repeats only with the same date. Default: in virtual time,
-   * `kv.clock.wallMs()` starts at 0, which is 1970.
+   * The date at which the wall clocks start, as a `Date` or in Unix milliseconds. A run repeats only with the same
+   * date, which a failure prints. Default: now.
    */
   readonly startDate?: Date | number | undefined;
   /**
-   * How much history the nodes retain. `'short'`, the default, compacts what is older than a minute. `'production'`
-   * uses the defaults of a real node: an hour, and the newest 10,000 revisions regardless of their age.
+   * How much history the nodes retain. `'production'`, the default, is what a real node does: an hour, and the newest
+   * 10,000 revisions regardless of their age. `'short'` compacts what is older than a minute.
    */
   readonly history?: 'short' | 'production' | undefined;
 }

@@ -9,7 +9,8 @@ import {
   invalidArgumentError,
 } from '../../client/arguments.js';
 import { defaultCallTimeoutMs } from '../../client/engine/limits.js';
-import { checkInteger, seedMax } from '../cluster/arguments.js';
+import { checkInteger, checkStartDate, seedMax } from '../cluster/arguments.js';
+import { testDefaults } from '../cluster/defaults.js';
 import {
   faultKinds,
   faultsPerRunMax,
@@ -25,6 +26,7 @@ import type { ExploreFault, ExploreOptions, FaultKind, PartnerOptions, ServiceOp
 export interface ExploreSettings {
   readonly runsMax: number | undefined;
   readonly seed: number;
+  readonly startDate: string;
   /** The kinds that `exclude` names, and the optional ones that `include` does not. */
   readonly excludedKinds: readonly FaultKind[];
   readonly replay: RunPlan | undefined;
@@ -51,6 +53,7 @@ export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
   const given = copyOptions(options, 'explore', [
     'runs',
     'seed',
+    'startDate',
     'exclude',
     'include',
     'replay',
@@ -70,6 +73,7 @@ export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
   return {
     runsMax: given.runs === undefined ? undefined : checkInteger(given.runs, 'runs', 1, runsMax, 1),
     seed: checkInteger(given.seed, 'seed', 0, seedMax, 1),
+    startDate: new Date(checkStartDate(given.startDate ?? testDefaults.exploreStartMs ?? Date.now())).toISOString(),
     excludedKinds,
     replay: given.replay === undefined ? undefined : checkReplay(given.replay),
     hasFullStory: checkBooleanOption(given.fullStory, 'fullStory'),
@@ -125,8 +129,8 @@ function checkKind(given: unknown): FaultKind {
 }
 
 function checkReplay(replay: RunPlan): RunPlan {
-  const fields = ['seed', 'nodes', 'outageMs', 'faults', 'stickyCaller'];
-  const { seed, nodes, outageMs, faults, stickyCaller } = copyOptions(replay, 'replay', fields);
+  const fields = ['seed', 'startDate', 'nodes', 'outageMs', 'faults', 'stickyCaller'];
+  const { seed, startDate, nodes, outageMs, faults, stickyCaller } = copyOptions(replay, 'replay', fields);
   if (!Array.isArray(faults) || faults.length > faultsPerRunMax) {
     throw invalidArgumentError(
       `replay.faults must be an array of at most ${faultsPerRunMax} faults; copy the whole line`,
@@ -138,6 +142,7 @@ function checkReplay(replay: RunPlan): RunPlan {
   }
   return {
     seed: checkInteger(seed ?? null, 'replay.seed', 0, seedMax, 1),
+    ...(startDate !== undefined && { startDate: new Date(checkStartDate(new Date(startDate))).toISOString() }),
     nodes,
     outageMs: checkInteger(outageMs ?? null, 'replay.outageMs', 1_000, outageMsMax, 1),
     faults: checkedFaults,

@@ -1,5 +1,6 @@
 // The plan of one run, and the limits that the search and the runs share.
 
+import { wallStartMs } from '../../sim/world/scheduler.js';
 import type { ExploreFault, ExploreReplay, FaultKind } from './types.js';
 
 export type RunPlan = ExploreReplay;
@@ -48,6 +49,11 @@ export function strikesAfterResult({ kind, variant }: FaultForm): boolean {
 /** The address of the start of an instance, at which its clock is set. */
 export function startAddress(service: string): string {
   return `${service}: start`;
+}
+
+/** A replay that was saved without a date ran at that of the simulator. */
+export function startMsOf({ startDate }: RunPlan): number {
+  return startDate === undefined ? wallStartMs : Date.parse(startDate);
 }
 
 export function withFault(plan: RunPlan, fault: ExploreFault): RunPlan {

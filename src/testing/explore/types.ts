@@ -50,6 +50,8 @@ export interface ExploreFault {
 /** Everything that determines one run. Copy it from the error of `explore`. */
 export interface ExploreReplay {
   readonly seed: number;
+  /** The date at which the run starts, in ISO 8601. Without it, that is 2023-11-14T22:13:20Z. */
+  readonly startDate?: string;
   readonly nodes: number;
   /** How long a freeze or a network fault lasts, in virtual milliseconds. */
   readonly outageMs: number;
@@ -67,6 +69,8 @@ export interface ExploreOptions {
   readonly runs?: number | undefined;
   /** An integer 0 .. 2^32-1 that determines delays, random ids and the choice of pairs. Default 1. */
   readonly seed?: number | undefined;
+  /** The date at which every run starts, as a `Date` or in Unix milliseconds. A replay has its own. Default: now. */
+  readonly startDate?: Date | number | undefined;
   /** The kinds of fault to leave out. */
   readonly exclude?: readonly FaultKind[] | undefined;
   /** The kinds of fault to add to the default ones. Only `clockSkew` is not among those. */

@@ -3,7 +3,8 @@
 import { inspect } from 'node:util';
 import { KvorumError } from '../../../base/errors.js';
 import { countOf } from '../../../base/plural.js';
-import type { RunPlan } from '../plan.js';
+import { formatRepeatOptions } from '../../cluster/repeat-options.js';
+import { startMsOf, type RunPlan } from '../plan.js';
 import type { RealWork } from '../run/real-work.js';
 import type { RunOutcome } from '../run/run.js';
 import type { RunEnd } from '../run/stage.js';
@@ -40,7 +41,7 @@ export function bugError(outcome: RunOutcome, { isFull, suspects }: ReportOption
       ...explainFaults(firedFaults, plan),
       ...warnOfSlowRecovery(outcome),
       ...(suspects.length > 0 ? [`${describeRealWork(suspects)}, so that may be the cause.`] : []),
-      `Repeat it with the option ${formatReplay(plan)}`,
+      describeRepeat(plan),
     ],
   );
 }
@@ -61,10 +62,11 @@ export function faultFreeError(outcome: RunOutcome, { isFull, suspects }: Report
   const failure = `${end.type === 'hung' ? 'hangs' : 'fails'} without any fault${plan.nodes === 1 ? '' : ` on ${plan.nodes} nodes`}`;
   if (suspects.length > 0) {
     const headline = `${describeRealWork(suspects)}. That may be why it ${failure}`;
-    return storyError(outcome, isFull, headline, adviseOnRealWork(suspects));
+    return storyError(outcome, isFull, headline, [...adviseOnRealWork(suspects), describeRepeat(plan)]);
   }
   return storyError(outcome, isFull, `The scenario ${failure}`, [
     `If the service and the assertion are right, look at what surrounds them. ${describeLikelyCauses()}`,
+    describeRepeat(plan),
   ]);
 }
 
@@ -90,8 +92,9 @@ export function leakError(failed: RunOutcome, runCount: number): Error {
   ]);
 }
 
-function errorAfter({ end }: RunOutcome, lines: readonly string[]): Error {
-  return new Error(lines.join('\n'), end.type === 'failed' ? { cause: end.error } : {});
+function errorAfter({ end, plan }: RunOutcome, lines: readonly string[]): Error {
+  const repeat = `Repeat the search with the options ${formatRepeatOptions(plan.seed, startMsOf(plan))}`;
+  return new Error([...lines, repeat].join('\n'), end.type === 'failed' ? { cause: end.error } : {});
 }
 
 export function staleReplayError({ end }: RunOutcome, { kind, at, nth }: ExploreFault): KvorumError {
@@ -117,6 +120,6 @@ function storyError(outcome: RunOutcome, isFull: boolean, headline: string, clos
   return end.type === 'failed' ? withMessage(error, message) : new Error(message);
 }
 
-function formatReplay(plan: RunPlan): string {
-  return `replay: ${JSON.stringify(plan)}`;
+function describeRepeat(plan: RunPlan): string {
+  return `Repeat it with the option replay: ${JSON.stringify(plan)}`;
 }

@@ -5,12 +5,12 @@ import type { ClientEnv, ClientNetworkHandler } from '../../../client/engine/env
 import { firstClientOrdinal, World } from '../../../sim/run/world.js';
 import { violationError } from '../../cluster/check.js';
 import { faultFreePlan } from '../../cluster/plan.js';
+import { formatRepeatOptions } from '../../cluster/repeat-options.js';
 import { createClientProcess } from '../../../sim/world/client.js';
 import type { Machine } from '../../../sim/world/machine/machine.js';
-import { wallStartMs } from '../../../sim/world/scheduler.js';
 import { reclaimExitCode } from '../globals/exit-code.js';
 import { Host, type HostEvents } from '../globals/host.js';
-import type { RunPlan } from '../plan.js';
+import { startMsOf, type RunPlan } from '../plan.js';
 
 /** Captured at load time, so that neither a test's fake timers nor the virtual ones stop the simulation. */
 const realSetImmediate = globalThis.setImmediate;
@@ -37,11 +37,14 @@ export class Cluster {
   /** The nodes that were followers when the scenario began. */
   readonly followers: readonly string[];
   private readonly startUs: number;
+  private readonly startDateMs: number;
 
   /** Returns once all nodes know the leader. */
-  constructor({ seed, nodes }: RunPlan) {
-    const plan = faultFreePlan(seed, nodes);
-    this.world = new World({ ...plan, knobs: { ...plan.knobs, productionHistory: true } }, 'words');
+  constructor(run: RunPlan) {
+    const plan = faultFreePlan(run.seed, run.nodes);
+    this.startDateMs = startMsOf(run);
+    const dated = plan.machines.map((machine) => ({ ...machine, wallOffsetMs: this.startDateMs }));
+    this.world = new World({ ...plan, machines: dated, knobs: { ...plan.knobs, productionHistory: true } }, 'words');
     const { machines, scheduler } = this.world;
     while (!machines.every(({ node }) => node?.raft?.leaderId !== undefined)) {
       assert(this.world.step(bootstrapUsMax) !== undefined, 'the simulated cluster elected no leader');
@@ -69,7 +72,11 @@ export class Cluster {
     for (;;) {
       const event = world.step(this.startUs + Math.ceil(untilMs * 1_000));
       if (world.violations.list.length > 0) {
-        throw violationError(world.violations.list, world.plan.seed, world.trace.recentLines);
+        throw violationError(
+          world.violations.list,
+          formatRepeatOptions(world.plan.seed, this.startDateMs),
+          world.trace.recentLines,
+        );
       }
       if (event === undefined) return false;
       if (event !== 'escaped' && (event.process?.ordinal ?? 0) >= firstClientOrdinal) return true;
@@ -92,7 +99,7 @@ export class Cluster {
       firstClientOrdinal,
       () => hostHandler,
     );
-    process.wallOffsetMs = wallStartMs;
+    process.wallOffsetMs = this.startDateMs;
     const host = new Host(process, events);
     const timers: ClientEnv['timers'] = {
       set: (delayMs, callback) => host.setTimer(delayMs, callback),

@@ -14,8 +14,8 @@ import type { Runner } from './runner.js';
 
 const valueBytesMax = 200;
 
-export async function runBaseline(runner: Runner, seed: number): Promise<RunOutcome> {
-  const plan: RunPlan = { seed, nodes: 1, outageMs: new Durations().outageMs, faults: [] };
+export async function runBaseline(runner: Runner, seed: number, startDate: string): Promise<RunOutcome> {
+  const plan: RunPlan = { seed, startDate, nodes: 1, outageMs: new Durations().outageMs, faults: [] };
   // The first run tells the story, because a second one may fail differently.
   const first = await runner.runOnce(plan, { isForStory: true });
   const second = await runner.runOnce(plan);

@@ -17,9 +17,9 @@ const defaultSampleCount = 50;
 
 export async function search(
   runner: Runner,
-  { seed, runsMax, excludedKinds }: ExploreSettings,
+  { seed, startDate, runsMax, excludedKinds }: ExploreSettings,
 ): Promise<ExploreResult> {
-  const baseline = await runBaseline(runner, seed);
+  const baseline = await runBaseline(runner, seed, startDate);
   const agenda = new Agenda(baseline, excludedKinds);
   if (agenda.requiredCount === 0) {
     throw invalidArgumentError(

@@ -11,7 +11,12 @@ const dayMs = 86_400_000;
 
 /** Counts the events, the events of streams and the finished tasks, half a day before and after they expire. */
 async function countInVirtualTime(run: Run): Promise<number[][]> {
-  await using cluster = await (run.load('testing') as typeof Testing).testCluster({ nodes: 1, seed: 1 });
+  await using cluster = await (run.load('testing') as typeof Testing).testCluster({
+    nodes: 1,
+    seed: 1,
+    startDate: 0,
+    history: 'short',
+  });
   const kv = cluster.client();
   const orders = ordersOf(run, kv);
   const mails = run.kit.task(kv, 'mails/', { input: z.number(), keepMs: dayMs });
