@@ -320,8 +320,8 @@ export interface Transactions {
 /** Access to past revisions. By default the cluster retains one hour of history. */
 export interface History {
   /**
-   * Returns the changes of a key, newest first. The list ends without an error where history has been
-   * compacted.
+   * Returns all changes of a key that are still in history, newest first. Earlier ones were compacted unless the
+   * oldest is a delete or has `version` 1.
    *
    * Fails with COMPACTED or FUTURE_REVISION if `revision` is too old or does not exist yet, and as `get`
    * does.
@@ -447,7 +447,7 @@ export interface Watches {
    * Returns one page of the changes after a position, for polling instead of watching. `position` is a
    * revision, or the `position` of an earlier page or watch batch.
    *
-   * Fails with COMPACTED if the position has been compacted (read the current state instead), and as `get`
+   * Fails with COMPACTED if the position has been compacted or is of another cluster (read the current state instead), and as `get`
    * does.
    *
    * @example

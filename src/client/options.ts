@@ -287,7 +287,7 @@ export interface RangeOptions extends RangeSelection, ReadOptions {
   readonly limit?: number | undefined;
   /** Read in descending key order. Default false. */
   readonly reverse?: boolean | undefined;
-  /** Return empty values. Default false. */
+  /** Read no values: accessing one throws INVALID_ARGUMENT. Default false. */
   readonly keysOnly?: boolean | undefined;
 }
 
@@ -389,7 +389,7 @@ export interface LeaderOptions {
 
 /** Options of `history`. */
 export interface HistoryOptions extends CallOptions {
-  /** The maximum number of changes. 1 to 10,000; default 100. */
+  /** The maximum number of changes. At least 1; default: all. */
   readonly limit?: number | undefined;
   /** Start from the key's state at this revision and go backwards. Default: the latest. */
   readonly revision?: Revision | undefined;
@@ -415,6 +415,8 @@ export interface WatchPosition {
    * revision.
    */
   readonly sub?: number | undefined;
+  /** The cluster that issued the position. On another one, a watch resyncs and `changesSince` fails with COMPACTED. */
+  readonly clusterId?: string | undefined;
 }
 
 /** The keys to watch: one key, one range or several ranges. With none of them, the whole store. */
@@ -446,15 +448,15 @@ export interface WatchOptions extends WatchSelection {
    */
   readonly startRevision?: Revision | undefined;
   /**
-   * Resume after a batch's `position` or after a revision. Cannot be combined with `startRevision` or
-   * `current`.
+   * Resume after a batch's `position` or after a revision. One of another cluster, or one that does not exist yet,
+   * is treated as compacted. Cannot be combined with `startRevision` or `current`.
    */
   readonly startAfter?: WatchPosition | Revision | undefined;
   /** Deliver the current state as a `resync` batch first, then the changes. Default false. */
   readonly current?: boolean | undefined;
   /** Include the previous entry in each event. Default false. */
   readonly previous?: boolean | undefined;
-  /** Deliver empty values. Default false. */
+  /** Deliver no values: accessing one throws INVALID_ARGUMENT. Default false. */
   readonly keysOnly?: boolean | undefined;
   /** Deliver only puts or only deletes. Default: both. */
   readonly filter?: 'puts' | 'deletes';

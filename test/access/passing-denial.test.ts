@@ -1,5 +1,6 @@
 // Discovery and live views when their user loses its role for a while.
 
+import { inspect } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
 import { platform } from '../../src/client/internal.js';
 import { service } from '../../src/kit/index.js';
@@ -35,21 +36,23 @@ test('discovery backs off during a denial, and then follows again', async () => 
   expect([await again, instances.status.state]).toMatchObject([[[{ address: 'new' }]], 'ended']);
 });
 
-test('a failed view warns once when it is read, and never after close', async () => {
-  const warn = spyOnWarnings();
+test('a denied view refuses reads, and resumes when its user has the role again', async () => {
   const { cluster, admin, user } = await accessWorld({ nodes: 1 });
   const { kv } = await user('ada', readWrite('flags/'));
-  const open = () => kv.live({ prefix: 'flags/' });
-  const views = await Promise.all([open(), open(), open(), open(), open()]);
-  const [closed, ...others] = views;
+  await admin.put('flags/a', 'on');
+  const [view, closed] = [await kv.live({ prefix: 'flags/' }), await kv.live({ prefix: 'flags/' })];
   await admin.access.putUser({ name: 'ada', roles: [] });
-  await cluster.waitFor(() => views.every(({ status }) => status.state === 'ended'));
+  await cluster.waitFor(() => [view, closed].every(({ status }) => status.state === 'stalled'));
+  await admin.delete('flags/a');
   closed.close();
-  closed.get('flags/a');
-  expect(warn).not.toHaveBeenCalled();
-  for (let round = 0; round < 2; round++) {
-    const found = [others[0].get('flags/a'), others[1].has('flags/a'), others[2].size, [...others[3]]];
-    expect(found).toEqual([undefined, false, 0, []]);
-    expect(warn.mock.calls).toEqual(Array(4).fill([expect.stringMatching(/live view has failed.*DENIED/)]));
-  }
+  await cluster.advance(5_000);
+  for (const read of [() => view.get('flags/a'), () => view.has('flags/a'), () => view.size, () => [...view]])
+    expect(read).toThrow(expect.objectContaining({ code: 'DENIED' }));
+  expect(inspect(view)).toContain('stalled');
+
+  await admin.access.putUser({ name: 'ada', roles: ['ada'] });
+  await cluster.waitFor(() => view.status.state === 'live');
+  expect(view.has('flags/a')).toBe(false);
+  expect(closed.status.state).toBe('ended');
+  expect(() => closed.size).toThrow('open a new view');
 });

@@ -6,6 +6,7 @@ import { KvorumError, type Kvorum } from '../../src/client/index.js';
 import { log } from '../../src/kit/index.js';
 import type { MirrorOptions } from '../../src/mirror/mirror.js';
 import { takeOver } from '../../src/mirror/takeover.js';
+import { errorOf } from '../errors.js';
 import { Pair } from './mirror-pair.js';
 
 type Options = Partial<Pick<MirrorOptions, 'range' | 'history'>>;
@@ -37,7 +38,11 @@ const poll = (kv: Kvorum, position: number): Promise<string> =>
     (error: KvorumError) => error.code,
   );
 
-describe.each(Object.entries(procedures))('a %s', (_name, run) => {
+describe.each(Object.entries(procedures))('a %s', (name, run) => {
+  /** A switch-over fails until the operator has chosen. A takeover cannot wait, and warns. */
+  const questionOf = (pair: Pair, options: Options): Promise<string> =>
+    name === 'takeover' ? run(pair, options) : errorOf(run(pair, options)).then(({ message }) => message);
+
   test('refuses every position of the source', async () => {
     await using pair = await Pair.start();
     const position = await missChanges(pair);
@@ -71,21 +76,21 @@ describe.each(Object.entries(procedures))('a %s', (_name, run) => {
     const range = { start: 'k/', end: Buffer.from('k/\xff', 'latin1') };
     await pair.target.put(key, 'own');
     const position = await missChanges(pair, { range });
-    expect(await run(pair, { range })).toMatch(/holds more than the copy.*kvorum compact \d+/);
+    expect(await questionOf(pair, { range })).toMatch(/holds more than the copy.*(--compact|kvorum compact \d+)/);
     expect(await poll(pair.target, 0)).toBe('OK');
     expect(await run(pair, { range, history: 'compact' })).toBe('');
     expect(await poll(pair.target, position)).toBe('COMPACTED');
     expect(await run(pair, { range })).toBe('');
   });
 
-  test('warns if its user cannot read the rest of the target', async () => {
+  test('asks if its user cannot read the rest of the target', async () => {
     await using pair = await Pair.start();
     const range = { prefix: 'k/' };
     await missChanges(pair, { range });
     vi.spyOn(pair.target, 'range').mockImplementation(() => {
       throw new KvorumError('DENIED', 'no right to read');
     });
-    expect(await run(pair, { range })).toContain('may hold more than the copy');
+    expect(await questionOf(pair, { range })).toContain('may hold more than the copy');
   });
 
   test('that was killed before its compaction is completed by a rerun', async () => {

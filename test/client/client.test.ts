@@ -319,7 +319,7 @@ describe('ranges', () => {
     expect(await read({ start: keys[2_098] })).toEqual(keys.slice(2_098));
     expect(await read({ prefix: 'x' })).toEqual([]);
     const [bare] = await setup.run(client.range({ keysOnly: true, limit: 1 }).all());
-    expect(bare?.value).toHaveLength(0);
+    expect(() => bare?.value).toThrow('keysOnly');
     expect(await setup.run(client.count({ prefix: 'k00' }))).toBe(1_000);
     expect(await setup.run(client.count())).toBe(2_100);
   });

@@ -345,7 +345,7 @@ test('watches and views report ids and values, and end like those of the client'
     }
     expect(reported).toEqual(['1 is Ada', '1 was Ada', '2 is Ada']);
     expect(watch.status.state).toBe('ended');
-    expect(watch.position).toEqual({ revision: start + 3 });
+    expect(watch.position).toEqual({ revision: start + 3, clusterId: expect.any(String) });
 
     await view.reached(revision + 1);
     expect([view.size, view.revision]).toEqual([1, revision + 1]);

@@ -49,7 +49,7 @@ describe('txn', () => {
     expect(inner?.transaction?.results[0]?.entry?.text()).toBe('apple');
     const again = await kv.txn(order);
     expect(again).toMatchObject({ succeeded: false, revision: 2 });
-    expect(again.results[0]?.entries?.map((entry) => entry.value.length)).toEqual([0]);
+    expect(again.results[0]?.entries?.map((entry) => entry.keyText)).toEqual(['stock/apple']);
   });
 
   test('that only reads is no write', async () => {

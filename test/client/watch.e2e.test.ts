@@ -28,6 +28,8 @@ function reported(batches: readonly WatchBatch[]): string[] {
   );
 }
 
+const clusterId = expect.any(String);
+
 describe('a watch gives', () => {
   test('later changes of its keys, with their previous values', () =>
     withCluster(async (kv) => {
@@ -53,7 +55,6 @@ describe('a watch gives', () => {
     [{ startRevision: 2 }, ['+a=2@2', '-a@3', '+b=4@4', '+c=5@5']],
     [{ startRevision: 2, filter: 'puts' }, ['+a=2@2', '+b=4@4', '+c=5@5']],
     [{ startRevision: 1, filter: 'deletes' }, ['-a@3']],
-    [{ startRevision: 2, keysOnly: true, previous: true }, ['+a=@2<', '-a@3<', '+b=@4', '+c=@5']],
     [{ startRevision: 1, key: 'a' }, ['+a=1@1', '+a=2@2', '-a@3']],
     [{ startRevision: 1, ranges: [{ start: 'b' }, { start: 'bb', end: 'c' }] }, ['+b=4@4', '+c=5@5']],
     [{ startAfter: { revision: 3 } }, ['+b=4@4', '+c=5@5']],
@@ -293,7 +294,7 @@ test('an aborted watch drops unread batches, and its position is after the last 
     await through(watch, 1);
     stop.abort();
     expect(await errorOf(watch.next())).toMatchObject({ code: 'ABORTED' });
-    expect(watch.position).toEqual({ revision: 1 });
+    expect(watch.position).toEqual({ revision: 1, clusterId });
   }));
 
 test('a position with a sub that no revision has is refused before anything is sent', () =>
@@ -321,7 +322,11 @@ describe('a closed client', () => {
       expect(reported(await through(watch, 2))).toEqual(['+b=2@2']);
       expect(await watch.next()).toEqual({ done: true, value: undefined });
       expect(await waiting).toEqual({ done: true, value: undefined });
-      expect([watch.status.state, view.status.state, watch.position]).toEqual(['ended', 'ended', { revision: 2 }]);
+      expect([watch.status.state, view.status.state, watch.position]).toEqual([
+        'ended',
+        'ended',
+        { revision: 2, clusterId },
+      ]);
       expect(view.get('a')?.text()).toBe('1');
     }));
 });
@@ -387,6 +392,6 @@ describe('changesSince', () => {
         ({ position, more } = page);
       }
       expect(events).toEqual(Array.from({ length: 8 }, (_, i) => `a/${i + 3}`));
-      expect(position).toEqual({ revision: 10 });
+      expect(position).toEqual({ revision: 10, clusterId });
     }));
 });

@@ -132,8 +132,9 @@ test('a mirror killed under write load resumes from its position, with clusters 
   await writing;
   expect(count).toBeGreaterThan(0);
   const { code, stderr } = await runCommand([...command, '--switch-over', '--quiet-period', '1ms'], { environment });
-  expect([code, stderr]).toEqual([0, expect.stringContaining('holds more than the copy')]);
-  const rerun = (flag: string) => runCommand([...command, '--switch-over', flag], { environment });
+  expect([code, stderr]).toEqual([2, expect.stringContaining('holds more than the copy')]);
+  const rerun = (flag: string) =>
+    runCommand([...command, '--switch-over', '--quiet-period', '1ms', flag], { environment });
   expect((await rerun('--keep-history')).stderr).not.toContain('warning');
   await target.client.get('own', { revision });
   expect((await rerun('--compact')).code).toBe(0);

@@ -98,7 +98,8 @@ export class Leaseholder {
       isAlive: () => clock.nowNs() < sentNs + safeTtlFraction * ttlMs * 1e6,
       shouldContinue: async () => {
         const nowNs = clock.nowNs();
-        if (nowNs < renewUntilNs && (await didSucceed(client.keepLeaseAlive(id, context.callOptions())))) sentNs = nowNs;
+        if (nowNs < renewUntilNs && (await didSucceed(client.keepLeaseAlive(id, context.callOptions()))))
+          sentNs = nowNs;
         return true;
       },
       // Revoke the last lease, so that the run need not wait for it to expire.
@@ -144,7 +145,8 @@ export class Leaseholder {
    * revisions.
    */
   private async findDeletion(prefix: string): Promise<LeaseRecord['deletion']> {
-    const [last] = (await undefinedOnError(this.client.history(`${prefix}0`, this.context.callOptions()))) ?? [];
+    const [last] =
+      (await undefinedOnError(this.client.history(`${prefix}0`, { ...this.context.callOptions(), limit: 1 }))) ?? [];
     if (last === undefined || last.entry !== undefined) return undefined;
     const { revision } = last;
     const before = await this.countKeys(prefix, revision - 1);

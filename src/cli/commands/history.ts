@@ -20,7 +20,7 @@ export function addHistoryCommands(program: Command): void {
 }
 
 interface HistoryFlags extends ClientFlags {
-  readonly limit: number;
+  readonly limit?: number;
   readonly revision?: number;
   readonly times?: boolean;
 }
@@ -29,7 +29,7 @@ function addHistoryCommand(program: Command): void {
   addClientFlags(program.command('history'))
     .description('show the changes of a key, newest first; each line has the revision, a tab and the value')
     .argument('<key>', keyHelp, parseKey)
-    .option('--limit <count>', 'maximum number of changes', integerParser(1, 10_000), 100)
+    .option('--limit <count>', 'maximum number of changes (default: all)', integerParser(1))
     .option('--revision <revision>', "start from the key's state at this revision", integerParser(1))
     .option('--times', 'also show about when each change was written, in a column after the revision')
     .action(async (key: Uint8Array, { limit, revision, times, ...flags }: HistoryFlags) => {

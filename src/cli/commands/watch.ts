@@ -33,7 +33,7 @@ export function addWatchCommand(program: Command): void {
     .argument('[key]', keyHelp, parseKey)
     .option(
       '--from <revision>',
-      'start at this revision, or with the current keys if it was compacted',
+      'start at this revision, or with the current keys if it was compacted or is of another cluster',
       integerParser(1),
     )
     .option('--current', 'start with the current keys and values')
@@ -53,7 +53,7 @@ function watchOptionsFromFlags(key: Uint8Array | undefined, flags: WatchFlags): 
   }
   if (current && from !== undefined) throw new UsageError('--current cannot be used with --from');
   if (exec?.trim() === '') throw new UsageError('--exec needs a command');
-  return omitUndefined({ key, ...range, startRevision: from, current, previous });
+  return omitUndefined({ key, ...range, startAfter: from && from - 1, current, previous });
 }
 
 async function followWatch(client: KvorumClient, options: WatchOptions, flags: WatchFlags): Promise<void> {

@@ -6,6 +6,7 @@ import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { Entry } from '../entry.js';
 import type { EntryRange } from '../api.js';
 import type { CallOptions, WatchPosition } from '../options.js';
+import { describeView } from '../watch/live-view.js';
 import type { LiveView, Watch, WatchBatch, WatchEvent, WatchStatus } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
 import { hideLockKey } from './lock-keys.js';
@@ -219,11 +220,7 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 
   static {
-    defineInspectFields(this.prototype, 'CollectionView', ({ size, revision, status }) => ({
-      size,
-      revision,
-      status,
-    }));
+    defineInspectFields(this.prototype, 'CollectionView', describeView);
   }
 }
 

@@ -62,7 +62,7 @@ export async function readKeyHistory(
   const found: Change[] = [];
   let from = revision;
   for (;;) {
-    const { changes, more } = await calls.keyHistory(key, from, limit - found.length);
+    const { changes, more } = await calls.keyHistory(key, from, Math.min(limit - found.length, changesPageMax));
     for (const record of changes) {
       found.push({ revision: record.modRevision, entry: record.deleted ? undefined : new Entry(record) });
     }

@@ -6,7 +6,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { RangeResponse } from '../../wire/clients/responses.js';
 import { isAborted, abortReason } from '../calls/abort-signals.js';
 import { rejectExtraArguments } from '../calls/extra-arguments.js';
-import { Entry } from '../entry.js';
+import { toEntry, type Entry } from '../entry.js';
 import type { Revision } from '../../kv/commands.js';
 import type { EngineRange } from '../engine/requests.js';
 import { remainingRange } from './key-order.js';
@@ -67,7 +67,7 @@ export class PagedRange implements EntryRange {
       // range may have set its own.
       if (query === this.#query) this.#revision = page.revision;
       for (const record of page.records) {
-        yield new Entry(record);
+        yield toEntry(record, query.keysOnly);
         this.#throwIfAborted();
       }
       const last = page.records.at(-1);

@@ -2,7 +2,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { KeyRecord, KeySpan, RangeStep } from '../../kv/commands.js';
-import { Entry } from '../entry.js';
+import { Entry, toEntry } from '../entry.js';
 import { valueAfterWrite, type BufferedWrite } from './write-buffer.js';
 
 type Writes = ReadonlyMap<ByteString, BufferedWrite>;
@@ -27,19 +27,19 @@ export function entriesWithOwnWrites(
   records: readonly KeyRecord[],
   own: Writes,
 ): Entry[] {
-  const entries = records.filter(({ key }) => !own.has(key)).map((record) => new Entry(record));
+  const entries = records.filter(({ key }) => !own.has(key)).map((record) => toEntry(record, keysOnly));
   for (const [key, write] of own) {
     if (write.kind === 'delete') continue;
     const before = records.find((record) => record.key === key);
     const value = keysOnly ? undefined : valueAfterWrite(key, write, before?.value);
-    entries.push(uncommittedEntry(key, value ?? new Uint8Array(), before));
+    entries.push(uncommittedEntry(key, value ?? new Uint8Array(), before, keysOnly));
   }
   if (own.size > 0) entries.sort((a, b) => (Buffer.compare(a.key, b.key) < 0 === reverse ? 1 : -1));
   return entries.slice(0, limit);
 }
 
 /** An entry that the transaction will write: it has no revision yet. */
-function uncommittedEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined): Entry {
+function uncommittedEntry(key: ByteString, value: Uint8Array, before: KeyRecord | undefined, keysOnly = false): Entry {
   const { createRevision = 0, version = 0 } = before ?? {};
-  return new Entry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 });
+  return toEntry({ key, value, createRevision, modRevision: 0, version: version + 1, leaseId: 0 }, keysOnly);
 }

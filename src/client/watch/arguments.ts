@@ -6,6 +6,7 @@ import { encodeWatchRequest } from '../../wire/clients/watches.js';
 import { subRevisionMax, wireLimits } from '../../wire/limits.js';
 import * as check from '../arguments.js';
 import { fieldNames, selectionNames, type WatchOptions, type WatchPosition, type WatchSelection } from '../options.js';
+import { inCluster } from './positions.js';
 import type { WatchQuery } from './subscription.js';
 
 export function parseWatchQuery(options: WatchOptions): WatchQuery {
@@ -48,7 +49,7 @@ function checkSize(query: WatchQuery): void {
   throw new KvorumError('TOO_LARGE', message, { details: { bytes, bytesMax } });
 }
 
-const positionFieldNames = fieldNames<WatchPosition>({ revision: true, sub: true });
+const positionFieldNames = fieldNames<WatchPosition>({ revision: true, sub: true, clusterId: true });
 
 function isPlainObject(given: unknown): given is object {
   return typeof given === 'object' && given !== null && !check.isArray(given) && !ArrayBuffer.isView(given);
@@ -61,10 +62,18 @@ export function checkPosition(given: unknown, name: string): WatchPosition {
       `${name} must be the position of a batch, or a revision, not ${check.describeArgument(given)}`,
     );
   }
-  const { revision, sub } = check.checkFields<Partial<WatchPosition>>(given, positionFieldNames, name, (field) =>
-    check.invalidArgumentError(`${field} is not a field of a position; its fields are revision and sub`),
+  const { revision, sub, clusterId } = check.checkFields<Partial<WatchPosition>>(
+    given,
+    positionFieldNames,
+    name,
+    (field) =>
+      check.invalidArgumentError(
+        `${field} is not a field of a position; its fields are ${positionFieldNames.join(', ')}`,
+      ),
   );
-  const known = { revision: check.checkRevision(revision, `${name}.revision`, 0) };
+  if (clusterId !== undefined && typeof clusterId !== 'string')
+    throw check.invalidArgumentError(`${name}.clusterId must be text; pass the position of a batch unchanged`);
+  const known = inCluster({ revision: check.checkRevision(revision, `${name}.revision`, 0) }, clusterId);
   if (sub === undefined) return known;
   if (check.checkRevision(sub, `${name}.sub`, 0) <= subRevisionMax) return { ...known, sub };
   throw check.invalidArgumentError(

@@ -1,8 +1,9 @@
 // Implements `kv.live()`: a local copy of a key range (a live view), kept up to date by a watch. Whole
 // revisions are applied atomically, so readers never see half a transaction or a mix of two revisions. If the
 // watch falls behind a compaction, it receives the full current state (a resync). That state replaces the
-// entries, and readers get the difference.
+// entries, and readers get the difference. A view whose watch has failed refuses reads, because its entries are stale.
 
+import { exponentialBackoffMs } from '../../base/backoff.js';
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
@@ -11,7 +12,6 @@ import { checkKey, noOptions, checkOptions, checkRevision, checkSignal, checkTim
 import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { Entry } from '../entry.js';
-import { platform } from '../links/platform.js';
 import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
@@ -26,12 +26,17 @@ interface RevisionWaiter {
   readonly onDone: (error: KvorumError | undefined) => void;
 }
 
+/** The pauses between attempts to open a view again that was denied access. */
+const reopenDelayMsMin = 500;
+const reopenDelayMsMax = 10_000;
+
 export class OpenLiveView implements LiveView {
   readonly #engine: ClientEngine;
-  readonly #subscription: Subscription;
+  readonly #query: WatchQuery;
   readonly #timeoutMs: number;
   readonly #changeIterators = new Set<ChangeIterator>();
   readonly #waiters = new Set<RevisionWaiter>();
+  #subscription: Subscription;
   #entries = new Map<ByteString, Entry>();
   /** Sorted by key; built on demand. */
   #sortedEntries: readonly Entry[] | undefined;
@@ -40,26 +45,22 @@ export class OpenLiveView implements LiveView {
   #hasSnapshot = false;
   /** Events of the revision or snapshot that is still incomplete. */
   #incompleteEvents: WatchEvent[] = [];
+  /** Why the watch has ended. DENIED lasts only until a new watch has delivered its snapshot. */
   #error: KvorumError | undefined;
-  /** The failure that the next read reports. */
-  #unreportedError: KvorumError | undefined;
+  #denialCount = 0;
+  #isClosed = false;
   #isExcluded: ((entry: Entry) => boolean) | undefined;
 
   /** `timeoutMs` is the default call timeout. */
   constructor(engine: ClientEngine, query: WatchQuery, timeoutMs: number) {
     this.#engine = engine;
     this.#timeoutMs = timeoutMs;
-    this.#subscription = new Subscription(engine, query, {
-      onBatch: (arrived) => this.#applyBatch(arrived),
-      onStart: () => undefined,
-      onProgress: (revision) => this.#advanceToRevision(revision),
-      hasUnreadBatches: () => false,
-      onEnd: (error) => this.#end(error),
-    });
+    this.#query = query;
+    this.#subscription = this.#subscribe();
   }
 
   get size(): number {
-    this.#warnIfFailed();
+    this.#throwIfFailed();
     return this.#entries.size;
   }
 
@@ -68,21 +69,21 @@ export class OpenLiveView implements LiveView {
   }
 
   get status(): WatchStatus {
-    return this.#subscription.status;
+    return this.#isAwaitingAccess ? { state: 'stalled', revision: this.#revision } : this.#subscription.status;
   }
 
   get(key: BytesLike): Entry | undefined {
-    this.#warnIfFailed();
+    this.#throwIfFailed();
     return this.#entries.get(checkKey(key));
   }
 
   has(key: BytesLike): boolean {
-    this.#warnIfFailed();
+    this.#throwIfFailed();
     return this.#entries.has(checkKey(key));
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
-    this.#warnIfFailed();
+    this.#throwIfFailed();
     this.#sortedEntries ??= [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
     return this.#sortedEntries[Symbol.iterator]() as IterableIterator<Entry>;
   }
@@ -155,7 +156,6 @@ export class OpenLiveView implements LiveView {
   close(): void {
     this.#subscription.close();
     this.#end(new KvorumError('CLOSED', 'the view was closed'));
-    this.#unreportedError = undefined;
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -163,13 +163,26 @@ export class OpenLiveView implements LiveView {
     return Promise.resolve();
   }
 
-  #warnIfFailed(): void {
-    if (this.#unreportedError === undefined) return;
-    const { code, message } = this.#unreportedError;
-    this.#unreportedError = undefined;
-    platform.warn(
-      `a live view has failed, and returns its stale entries of revision ${this.#revision}; open a new view (${code}: ${message})`,
-    );
+  #subscribe(): Subscription {
+    return new Subscription(this.#engine, this.#query, {
+      onBatch: (arrived) => this.#applyBatch(arrived),
+      onStart: () => undefined,
+      onProgress: (revision) => this.#advanceToRevision(revision),
+      hasUnreadBatches: () => false,
+      onEnd: (error) => this.#end(error),
+    });
+  }
+
+  get #isAwaitingAccess(): boolean {
+    return this.#error?.code === 'DENIED' && this.#hasSnapshot && !this.#isClosed;
+  }
+
+  #throwIfFailed(): void {
+    if (this.#error === undefined || this.#error.code === 'CLOSED') return;
+    const { code, message, details } = this.#error;
+    const advice = this.#isAwaitingAccess ? 'it resumes when access is granted again' : 'open a new view';
+    const failure = `the live view has received no changes since revision ${this.#revision}: ${message}; ${advice}`;
+    throw new KvorumError(code, failure, { details, cause: this.#error });
   }
 
   #applyBatch({ batch, bytes, sourceStream }: ReceivedBatch): void {
@@ -193,6 +206,8 @@ export class OpenLiveView implements LiveView {
     this.#entries = entries;
     this.#sortedEntries = undefined;
     this.#hasSnapshot = true;
+    this.#error = undefined;
+    this.#denialCount = 0;
     this.#advanceToRevision(revision);
     for (const feed of this.#changeIterators) feed.recordChanges(before, entries);
   }
@@ -215,19 +230,38 @@ export class OpenLiveView implements LiveView {
   }
 
   #end(error: KvorumError): void {
-    if (this.#error !== undefined) return;
-    this.#error = error;
-    if (error.code !== 'CLOSED') this.#unreportedError = error;
+    if (this.#isClosed) return;
+    this.#isClosed = error.code === 'CLOSED';
+    // Closing a failed view does not make its entries current.
+    if (!this.#isClosed || this.#error === undefined) this.#error = error;
+    if (this.#isAwaitingAccess) this.#reopenLater();
     for (const waiter of [...this.#waiters]) waiter.onDone(error);
     for (const feed of [...this.#changeIterators]) feed.end(error);
   }
 
+  #reopenLater(): void {
+    const delayMs = exponentialBackoffMs(this.#denialCount++, reopenDelayMsMin, reopenDelayMsMax);
+    this.#engine.sleepRandom(delayMs / 2, delayMs, () => {
+      if (!this.#isClosed) this.#subscription = this.#subscribe();
+    });
+  }
+
   static {
-    defineInspectFields(this.prototype, 'LiveView', ({ size, revision, status }) => ({ size, revision, status }));
+    defineInspectFields(this.prototype, 'LiveView', describeView);
   }
 }
 
 rejectExtraArguments(OpenLiveView.prototype, { reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });
+
+/** The fields that `console.log` shows. The size of a failed view throws. */
+export function describeView(view: Pick<LiveView, 'size' | 'revision' | 'status'>): Record<string, unknown> {
+  const { revision, status } = view;
+  try {
+    return { size: view.size, revision, status };
+  } catch (error) {
+    return { error, revision, status };
+  }
+}
 
 /**
  * The changes of a view for one reader. For a slow reader it stores only the last entry seen of each changed

@@ -7,10 +7,14 @@ import { isAborted, cancelOnAbort, abortReason, stopListening } from '../calls/a
 import { rejectExtraArguments } from '../calls/extra-arguments.js';
 import type { ClientEngine } from '../engine/engine.js';
 import type { WatchPosition } from '../options.js';
+import { sleepRandom } from '../runtime/clock.js';
+import { inCluster } from './positions.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
 import type { Watch, WatchBatch, WatchStatus } from './types.js';
 import { defineInspectFields } from '../calls/printable.js';
+
+const startCheckPauseMs = 500;
 
 export class OpenWatch implements Watch {
   readonly #engine: ClientEngine;
@@ -40,8 +44,16 @@ export class OpenWatch implements Watch {
   #startedPromise: Promise<Revision> | undefined;
   #settleStarted: (() => void) | undefined;
 
-  /** Throws INVALID_ARGUMENT when the signal cannot be listened to. */
-  constructor(engine: ClientEngine, query: WatchQuery, signal: AbortSignal | undefined) {
+  /**
+   * Throws INVALID_ARGUMENT when the signal cannot be listened to. `readRevision` is given if the start position may be
+   * ahead of the store, and returns the store's revision.
+   */
+  constructor(
+    engine: ClientEngine,
+    query: WatchQuery,
+    signal: AbortSignal | undefined,
+    readRevision?: () => Promise<Revision>,
+  ) {
     this.#engine = engine;
     this.#pendingReads = new PendingReads(engine);
     this.#signal = signal;
@@ -50,8 +62,10 @@ export class OpenWatch implements Watch {
     this.#subscription = new Subscription(engine, query, {
       onBatch: (arrived) => this.#deliver(arrived),
       onStart: (revision) => {
+        if (this.#startRevision === undefined && readRevision !== undefined)
+          void this.#checkStartExists(query.position, readRevision);
         this.#startRevision ??= revision;
-        this.#readPosition ??= { revision };
+        this.#readPosition ??= inCluster({ revision }, engine.clusterId);
         this.#settleStarted?.();
       },
       onProgress: () => undefined,
@@ -103,6 +117,20 @@ export class OpenWatch implements Watch {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
+  }
+
+  /** A position without the id of its cluster is evidently of another one if the store has not reached it. */
+  async #checkStartExists({ revision }: WatchPosition, readRevision: () => Promise<Revision>): Promise<void> {
+    while (!this.#hasEnded) {
+      try {
+        if ((await readRevision()) < revision) this.#subscription.leaveForeignPosition();
+        return;
+      } catch (error) {
+        // A lasting error, such as a missing right, also ends the watch's stream.
+        if (!KvorumError.is(error) || !error.retryable) return;
+        await sleepRandom(this.#engine, startCheckPauseMs, 2 * startCheckPauseMs);
+      }
+    }
   }
 
   get #hasUnreadBatches(): boolean {

@@ -158,6 +158,9 @@ export class Watcher {
   /** Wraps the engine to use the plan's window size, so that watchers often fall behind. */
   private withPlannedFlowWindow({ engine }: StartedClient): SubscriptionEngine {
     return {
+      get clusterId() {
+        return engine.clusterId;
+      },
       createTimer: (callback) => engine.createTimer(callback),
       nodes: () => engine.nodes(),
       nowMs: () => engine.nowMs(),

@@ -48,6 +48,13 @@ describe('server-sent events', () => {
     }
   });
 
+  test('begin with a resync at a revision that the cluster has not reached', async () => {
+    await put('a/1');
+    const { events } = await http.watch('prefix=a/', { headers: { 'last-event-id': '7' } });
+    await http.until(() => events.length >= 1);
+    expect(outline(events)).toEqual(['resync 1']);
+  });
+
   test('have no id inside a revision or a resync', async () => {
     const live = await http.watch('prefix=a/');
     await putAll(['a/1', 'a/2', 'a/3'], large);

@@ -2,11 +2,12 @@
 
 import { z } from 'zod';
 import { KvorumError } from '../../../base/errors.js';
+import type { Revision } from '../../../kv/commands.js';
 import { EventEncoder, eventStreamHeaders } from '../event-stream.js';
 import { parseLastEventId } from '../headers.js';
 import { flagSchema, integerSchema, keySchema, parseSpan, spanParameters } from '../parameters.js';
 import { invalidArgumentError } from '../problem.js';
-import { defineRoute } from '../route.js';
+import { defineRoute, type RouteContext } from '../route.js';
 import { countSchema, eventSchema, openApiComponent } from '../schemas.js';
 import { watchRequestAfter, watchStalledError, WatchQueue, type WatchEventBatch } from '../watch-queue.js';
 
@@ -34,7 +35,9 @@ export const watchRoute = defineRoute({
   parameters: {
     key: keySchema.optional(),
     ...spanParameters,
-    after: integerSchema(0).optional().describe('Starts after this revision. Default: the current one.'),
+    after: integerSchema(0)
+      .optional()
+      .describe('Starts after this revision, or with a resync if it does not exist yet. Default: the current one.'),
     current: flagSchema('Starts with the current entries, as a resync. Cannot be combined with after.'),
     keysOnly: flagSchema('Omits the values.'),
     previous: flagSchema("Adds the key's previous entry to each change."),
@@ -47,7 +50,8 @@ export const watchRoute = defineRoute({
     if (current && parameters.after !== undefined)
       throw invalidArgumentError('current and after exclude each other; give one of them');
     const after = parseLastEventId(request.headers) ?? parameters.after;
-    const from = after !== undefined ? 'place' : current ? 'current' : 'now';
+    const from =
+      after === undefined ? (current ? 'current' : 'now') : (await isAhead(context, after)) ? 'current' : 'place';
     const watch = watchRequestAfter([parseSpan(parameters)], after ?? 0);
     const queue = new WatchQueue(context, { ...watch, from, keysOnly, previous, resync: true });
     const first = await awaitFirstEvents(queue);
@@ -58,6 +62,12 @@ export const watchRoute = defineRoute({
     };
   },
 });
+
+/** A position that the store has not reached is of another cluster, and resuming there would skip changes. */
+async function isAhead({ backend, callOptions }: RouteContext, after: Revision): Promise<boolean> {
+  if (after <= (backend.cluster()?.revision ?? 0)) return false;
+  return after > (await backend.readIndex(callOptions));
+}
 
 /** Waits for the first events, so that a watch that cannot start gets an error status, which proxies act on. */
 async function awaitFirstEvents(queue: WatchQueue): Promise<WatchEventBatch[]> {
