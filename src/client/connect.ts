@@ -92,7 +92,15 @@ export async function connect(options: ConnectOptions = check.noOptions): Promis
     ? new IdleExitEngine(createRealEnv(network, unrefTimeout), addresses, (done) => network.whenDrained(done))
     : new ClientEngine(createRealEnv(network, platform.setTimeout), addresses);
   network.attach(engine.networkHandler);
-  const client = new KvorumClient(engine, timeoutMs, (done) => network.whenDrained(done));
+  const hasCredentials = isSecure || token !== undefined;
+  const client = new KvorumClient(
+    engine,
+    timeoutMs,
+    (done) => network.whenDrained(done),
+    engine,
+    undefined,
+    hasCredentials,
+  );
   engine.start();
   if (lazy) return client;
   const leftMs = Math.max(1, timeoutMs - Math.round(platform.nowMs() - startedAtMs));

@@ -2,12 +2,21 @@
 // compares the others.
 
 import { KvorumError } from '../../base/errors.js';
-import type { ClientOperation, Compare, Guard, TransactionOperation, TransactionStep } from '../../kv/commands.js';
+import type {
+  ClientOperation,
+  Compare,
+  DeleteOperation,
+  Guard,
+  PutOperation,
+  TransactionOperation,
+  TransactionStep,
+} from '../../kv/commands.js';
 import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import type { Requester } from '../history/calls.js';
 import type { WriteOptions } from '../options.js';
 import { buildOutcome } from '../transactions/operations.js';
 import { formatKey } from './call-errors.js';
+import { companionOf, type CompanionDelete, type PutWithCompanion } from './companion-delete.js';
 import { commandGuardOf, FencedGuard } from './fences.js';
 
 /** Reports a failed guard to its lock, and returns the error for the write. */
@@ -27,6 +36,12 @@ export class GuardedWrites {
   }
 
   write(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
+    const companion = companionOf(options);
+    if (companion === undefined || operation.kind !== 'put') return this.#writeAlone(operation, options);
+    return this.#putWithCompanion(operation, companion, options);
+  }
+
+  #writeAlone(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
     const guard = commandGuardOf(options);
     if (guard === undefined) return this.#call<'write'>({ kind: 'write', operation }, options);
     if (listOtherGuards(options).length > 0) return this.#writeWithOtherGuards(operation, guard, options);
@@ -76,11 +91,20 @@ export class GuardedWrites {
     if (response instanceof KvorumError) return response;
     // An operation that cannot be a step follows the check of its other guards.
     if (transaction === undefined) return this.#writeWithGuard(operation, guard, options);
-    const { succeeded, results } = buildOutcome(transaction, response);
-    const { requestId, revision } = response;
-    const current = succeeded ? undefined : response.results[0]?.records[0];
-    const count = results[0]?.deleted ?? Number(succeeded);
-    return { kind: 'written', requestId, code: succeeded ? 'OK' : 'CONFLICT', revision, count, current };
+    return toWriteResponse(transaction, response);
+  }
+
+  async #putWithCompanion(
+    put: PutOperation,
+    companion: CompanionDelete,
+    options: WriteOptions,
+  ): Promise<WriteResponse | KvorumError> {
+    const transaction: PutWithCompanion = { ...toConditionalSteps(put, [{ kind: 'delete', key: companion.key }]), put };
+    const response = await this.commit(transaction, options);
+    if (!(response instanceof KvorumError)) return toWriteResponse(transaction, response);
+    if (response.outcome !== 'none' || !['DENIED', 'UNSUPPORTED'].includes(response.code)) return response;
+    companion.onRefused();
+    return this.#writeAlone(put, options);
   }
 
   async #explain(error: KvorumError, guard: Guard, { guard: given }: WriteOptions): Promise<KvorumError> {
@@ -110,12 +134,26 @@ function listOtherGuards({ guard }: WriteOptions): readonly Guard[] {
 
 const emptyTransaction: TransactionOperation = { kind: 'transaction', compare: [], success: [], failure: [] };
 
-/** Returns `undefined` for an operation that cannot be a step. A failed condition reads the current entry. */
+/** Returns `undefined` for an operation that cannot be a step. */
 function toTransaction(operation: ClientOperation): TransactionOperation | undefined {
   if (operation.kind === 'deleteRange') return { ...emptyTransaction, success: [operation] };
-  if (operation.kind !== 'put' && operation.kind !== 'delete') return undefined;
-  const { condition, ...step } = operation;
-  const success: TransactionStep[] = [step];
+  return operation.kind === 'put' || operation.kind === 'delete' ? toConditionalSteps(operation, []) : undefined;
+}
+
+export function toWriteResponse(transaction: TransactionOperation, response: TransactionResponse): WriteResponse {
+  const { succeeded, results } = buildOutcome(transaction, response);
+  const { requestId, revision } = response;
+  const current = succeeded ? undefined : response.results[0]?.records[0];
+  const count = results[0]?.deleted ?? Number(succeeded);
+  return { kind: 'written', requestId, code: succeeded ? 'OK' : 'CONFLICT', revision, count, current };
+}
+
+/** `others` share the write's condition. If that fails, the transaction reads the current entry. */
+function toConditionalSteps(
+  { condition, ...step }: PutOperation | DeleteOperation,
+  others: readonly TransactionStep[],
+): TransactionOperation {
+  const success = [step, ...others];
   if (condition === undefined) return { ...emptyTransaction, success };
   const compare = [equals('modRevision', step.key, condition.revision)];
   return { kind: 'transaction', compare, success, failure: [{ kind: 'get', key: step.key }] };

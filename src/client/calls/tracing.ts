@@ -4,6 +4,8 @@
 import { tracingChannel } from 'node:diagnostics_channel';
 import { KvorumError } from '../../base/errors.js';
 import { withTraceContext, conflictError, callContext } from './call-errors.js';
+import type { PutWithCompanion } from './companion-delete.js';
+import { toWriteResponse } from './guarded-writes.js';
 import type { EngineRequest, EngineResult } from '../engine/requests.js';
 
 /** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
@@ -41,6 +43,13 @@ export function isTraced(): boolean {
  * here: it would publish the whole response, and the engine's errors arrive as results.
  */
 export function traceRequest(request: EngineRequest, pending: Promise<EngineResult | KvorumError>): void {
+  if (request.kind === 'transaction' && 'put' in request.operation) {
+    const operation = request.operation as PutWithCompanion;
+    const written = pending.then((result) =>
+      result instanceof KvorumError || result.kind !== 'transacted' ? result : toWriteResponse(operation, result),
+    );
+    return traceRequest({ ...request, kind: 'write', operation: operation.put }, written);
+  }
   const trace: { -readonly [Field in keyof RequestTrace]: RequestTrace[Field] } = callContext(request);
   const settle = (result: EngineResult | KvorumError): void => {
     const error = errorToTrace(request, result);

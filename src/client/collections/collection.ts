@@ -1,9 +1,10 @@
 // Implements `kv.collection()`, a typed set of values below one key prefix. It maps ids to keys, and encodes
-// and decodes values. The client handles errors and retries. A collection must never touch a key outside its
-// prefix.
+// and decodes values. The client handles errors and retries. Apart from the registration of its indexes, a
+// collection must never touch a key outside its prefix.
 
 import { prefixEnd, toBytes, type ByteString } from '../../base/bytes.js';
 import type { KvorumError } from '../../base/errors.js';
+import type { PrefixRights } from '../access/prefix-rights.js';
 import * as check from '../arguments.js';
 import { rejectExtraArguments, checkArgumentCount } from '../calls/extra-arguments.js';
 import { storeLimits } from '../engine/limits.js';
@@ -35,12 +36,21 @@ import { parseRanges } from '../watch/arguments.js';
 import type { OpenLiveView } from '../watch/live-view.js';
 import { CollectionEntry } from './entry.js';
 import { IndexedCollectionClient, type IndexedSource } from './indexes/indexed-collection.js';
+import { IndexInvalidator } from './indexes/invalidator.js';
+import { IndexRegistry } from './indexes/registry.js';
 import type { IndexDefinitions } from './indexes/types.js';
 import type { WriteQueues } from './indexes/write-queues.js';
 import { readInOrder, writeInOrder } from './scope-calls.js';
 import { prepareUpdate, rejectPendingUpdate, type UpdateRecord } from './scope-update.js';
 import type { ValueFormat } from './value-format.js';
-import { deleteWithoutLocks, isLockKey, RangeWithoutLocks, readWithoutLocks, hideLockKey } from './lock-keys.js';
+import {
+  deleteWithoutLocks,
+  isHiddenKey,
+  isLockKey,
+  RangeWithoutLocks,
+  readWithoutLocks,
+  hideLockKey,
+} from './lock-keys.js';
 import { TypedRange, TypedView, TypedWatch } from './streams.js';
 import type {
   Collection,
@@ -60,16 +70,26 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   readonly #client: Kvorum;
   readonly #format: ValueFormat<Value, Input>;
   readonly #writeQueues: WriteQueues;
+  readonly #registry: IndexRegistry;
+  readonly #invalidator: IndexInvalidator;
   readonly #prefixBytes: ByteString;
   readonly #decode = (stored: Entry): Value => this.#format.decode(stored);
 
   /** Throws INVALID_ARGUMENT or TOO_LARGE for an invalid prefix. */
-  constructor(client: Kvorum, prefix: string, format: ValueFormat<Value, Input>, writeQueues: WriteQueues) {
+  constructor(
+    client: Kvorum,
+    prefix: string,
+    format: ValueFormat<Value, Input>,
+    writeQueues: WriteQueues,
+    rights: PrefixRights,
+  ) {
     this.#writeQueues = writeQueues;
     this.#client = client;
     this.#format = format;
     this.#prefixBytes = checkPrefix(prefix, 'prefix', 'users/');
     this.prefix = prefix;
+    this.#registry = new IndexRegistry(prefix, rights);
+    this.#invalidator = new IndexInvalidator(client, this.#registry);
   }
 
   /** Not `async`: an extra promise would be a third of this method's cost. */
@@ -77,7 +97,13 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     try {
       const key = this.#idToKey(id);
       rejectLockKey(key, options?.lease);
-      const done = this.#client.put(key, this.#format.encode('put', key, value), options);
+      const bytes = this.#format.encode('put', key, value);
+      const given = check.checkPutOptions(options === undefined ? check.noOptions : options);
+      const done = this.#invalidator.write(
+        given,
+        (all) => this.#client.put(key, bytes, all),
+        () => true,
+      );
       if (options === undefined) return done as Promise<WithPrevious<PutResult, Value>>;
       return done.then((result) => this.#withPrevious(result));
     } catch (error) {
@@ -96,7 +122,12 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   ): Promise<CollectionEntry<Value> | undefined> {
     const key = this.#idToKey(id);
     check.checkUpdateFunction(fn);
-    const stored = await this.#client.update(key, (before) => this.#applyUpdate(key, before, fn), options);
+    let written: string | Uint8Array | undefined;
+    const stored = await this.#invalidator.write(
+      check.checkOptions(options === undefined ? check.noOptions : options, 'update'),
+      (all) => this.#client.update(key, (before) => (written = this.#applyUpdate(key, before, fn)), all),
+      () => written !== undefined,
+    );
     return stored === undefined ? undefined : this.entryOf(stored);
   }
 
@@ -149,7 +180,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     // Count in the client, because the server's count would include the keys of locks below this prefix (see
     // `lock-keys.ts`).
     for await (const stored of this.#client.range({ ...withoutSelection(given), ...keys }))
-      if (!isLockKey(stored)) count++;
+      if (!isHiddenKey(stored)) count++;
     return count;
   }
 
@@ -164,7 +195,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   async live(options: WithIds<LiveOptions> = check.noOptions): Promise<CollectionView<Value>> {
     const given = check.checkOptions<LiveOptions>(options, 'live');
     const view = await this.#client.live({ ...withoutSelection(given), ...this.#toWatchSelection(given) });
-    (view as OpenLiveView).exclude(isLockKey);
+    (view as OpenLiveView).exclude(isHiddenKey);
     return new TypedView(view, this.prefix, (id) => this.#idToKey(id), this.#entryConverter(false));
   }
 
@@ -188,6 +219,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
         rejectLockKey(key, options?.lease);
         rejectPendingUpdate(scope, 'put', key);
         scope.put(key, this.#format.encode('put', key, value), options, ...extra);
+        this.#invalidator.invalidateIn(scope);
       },
       update: (id, fn, options, ...extra) =>
         writeInOrder(scope, this.prefix, async () => {
@@ -199,7 +231,10 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
             options,
             entryOf: (stored) => this.entryOf(stored),
             apply: (before) => this.#applyUpdate(key, before, fn),
-            put: (bytes, expiry) => scope.put(key, bytes, expiry),
+            put: (bytes, expiry) => {
+              scope.put(key, bytes, expiry);
+              this.#invalidator.invalidateIn(scope);
+            },
           });
         }),
       delete: (id, ...rest) => {
@@ -219,6 +254,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       client: this.#client,
       plain: this,
       writeQueues: this.#writeQueues,
+      registry: this.#registry,
       keyOf: (id) => this.#idToKey(id),
       encodePut: (id, value, lease) => {
         const key = this.#idToKey(id);
@@ -268,7 +304,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
 
   /** Decodes eagerly, so that the read throws INVALID_VALUE rather than a later access to `value`. */
   #decodeEagerly(stored: Entry | undefined): CollectionEntry<Value> | undefined {
-    if (stored === undefined || isLockKey(stored)) return undefined;
+    if (stored === undefined || isHiddenKey(stored)) return undefined;
     const entry = this.entryOf(stored);
     if (entry.error !== undefined) throw entry.error;
     return entry;

@@ -43,6 +43,8 @@ export interface ScopeControl {
   requireStillEmpty(prefix: string): void;
   /** Names the keys of an index, which `index-upkeep.ts` treats differently from the caller's own. */
   addIndex(stateKey: string, entryPrefix: string): void;
+  /** Delays the commit until `isWanted` is known, and then deletes the key with it. */
+  deleteIf(key: string, isWanted: Promise<boolean>): void;
   /** Calls `verify` after the function has returned. If it throws, the attempt fails with its error. */
   verifyBeforeCommit(verify: () => void): void;
   /** Delays the end of the attempt until `condition` resolves. If it rejects, the attempt fails with its error. */

@@ -108,8 +108,13 @@ export class TestClientEngine extends ClientEngine {
 }
 
 /** Creates the public client on `engine`, and registers every promise that it returns with `calls`. */
-export function createTrackedClient(engine: ClientEngine, timeoutMs: number, calls: PendingCalls): KvorumClient {
-  const client = new KvorumClient(engine, timeoutMs, (done) => done());
+export function createTrackedClient(
+  engine: ClientEngine,
+  timeoutMs: number,
+  calls: PendingCalls,
+  hasToken: boolean,
+): KvorumClient {
+  const client = new KvorumClient(engine, timeoutMs, (done) => done(), engine, undefined, hasToken);
   for (const name of Object.getOwnPropertyNames(KvorumClient.prototype)) {
     const method: unknown = Reflect.get(client, name);
     if (name === 'constructor' || typeof method !== 'function') continue;

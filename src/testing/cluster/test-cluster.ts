@@ -213,7 +213,7 @@ export class TestCluster implements AsyncDisposable {
     const endpoints = this.#membership.machines.map(({ address }) => address);
     const engine = new TestClientEngine(name, this.#clientContext(), env, { endpoints, limits });
     engine.start();
-    const client = createTrackedClient(engine, timeoutMs, this.#pendingCalls);
+    const client = createTrackedClient(engine, timeoutMs, this.#pendingCalls, options.token !== undefined);
     Object.defineProperty(client, 'clock', { value: this.#clocks.create(engine) });
     setWallClockEpoch(client.access, this.#nodeWallOffsetMs);
     this.#clientByName.set(name, client);

@@ -315,7 +315,12 @@ test.for(['empty', 'not built', 'built', 'being built', 'being dropped', 'in one
     const startMs = kv.clock.nowMs();
     // This write arrives between the reads and the commits of the burst.
     const newState = { 'being built': 'building users/', 'being dropped': 'drop users/' }[state];
-    const change = newState && kv.clock.sleep(20).then(() => kv.put('users-by/team.state', newState));
+    const writes = [
+      { put: 'users-by/team.state', value: newState ?? '' },
+      { put: 'users-by/.indexes', value: state === 'being built' ? 'users-by/team.state' : 'users-by/email.state' },
+      { put: 'users-by/.indexes.valid', value: '' },
+    ];
+    const change = newState && kv.clock.sleep(20).then(() => kv.batch(writes));
     await (state === 'in one transaction'
       ? kv.transact((tx) => Promise.all(upTo(40).map((at) => users.in(tx).put(...putOf(at)))))
       : Promise.all([change, ...upTo(40).map((at) => users.put(...putOf(at)))]));

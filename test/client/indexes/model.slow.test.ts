@@ -35,7 +35,12 @@ type Round = typeof round extends fc.Arbitrary<infer Value> ? Value : never;
 
 const seen = new Set<string>();
 
-function perform(kv: Kvorum, { kind, id, otherId, value, ttlMs }: Round['actions'][number]): Promise<unknown> {
+/** A plain put bypasses the indexes if it is raw. Through a collection, it makes their queries fail. */
+function perform(
+  kv: Kvorum,
+  isRaw: boolean,
+  { kind, id, otherId, value, ttlMs }: Round['actions'][number],
+): Promise<unknown> {
   const users = indexedUsers(kv);
   const calls = {
     put: () => users.put(id, value, { ttlMs }),
@@ -46,13 +51,17 @@ function perform(kv: Kvorum, { kind, id, otherId, value, ttlMs }: Round['actions
         await users.in(tx).put(id, value, { ttlMs });
       }),
     delete: () => users.delete(id),
-    'plain put': () => plainUsers(kv).put(id, { ...value, note: 'plain' }, { ttlMs }),
+    'plain put': () =>
+      isRaw
+        ? kv.put(`users/${id}`, JSON.stringify({ ...value, note: 'raw' }), { ttlMs })
+        : plainUsers(kv).put(id, value, { ttlMs }),
     'plain delete': () => plainUsers(kv).delete(id),
     reindex: () => users.reindex(),
   };
   return calls[kind]().catch((error: unknown) => {
     const isDuplicate = KvorumError.is(error) && error.details['reason'] === 'duplicate';
     if (isDuplicate) seen.add('a refused duplicate');
+    else if (!isRaw && kind === 'reindex' && KvorumError.is(error) && error.details['reason'] === 'dropped') return;
     // An outage can outlast the lease of a short TTL.
     else if (ttlMs === undefined || !KvorumError.is(error, 'LEASE_NOT_FOUND')) throw error;
   });
@@ -77,28 +86,42 @@ class Model {
   repairedRevision = 0;
   checkedRevision = 0;
 
-  constructor(kv: Kvorum) {
+  readonly isRaw: boolean;
+
+  constructor(kv: Kvorum, isRaw: boolean) {
+    this.isRaw = isRaw;
     this.users = indexedUsers(kv);
   }
 
   isIndexed = ({ value, modRevision }) => value.note === undefined || modRevision <= this.repairedRevision;
 
   async check(query: Round['query']): Promise<void> {
-    const { revision: latest } = await this.users.page('team');
+    const range = this.users.range({ limit: 1 });
+    await range.all();
+    const latest = range.revision ?? 0;
     let before = await this.users.range({ revision: this.checkedRevision }).all();
     while (this.checkedRevision < latest) {
       const revision = ++this.checkedRevision;
       const records = await this.users.range({ revision }).all();
-      for (const email of emails) {
-        const holders = records.filter(({ value }) => value.email === email);
-        const indexed = holders.filter(this.isIndexed);
-        const found = await this.users.getBy('email', email, { revision });
-        if (found !== undefined || indexed.length > 0) expect(idsOf(holders)).toContain(found?.id);
-        const earlier = idsOf(before.filter(({ value }) => value.email === email));
-        if (indexed.some(({ id }) => !earlier.includes(id))) expect(indexed).toHaveLength(1);
-      }
-      await this.checkPages(records, revision, query);
+      await this.checkEmails(records, before, revision).catch(this.allowNotBuilt);
+      await this.checkPages(records, revision, query).catch(this.allowNotBuilt);
       before = records;
+    }
+  }
+
+  allowNotBuilt = (error: unknown): void => {
+    if (this.isRaw || !KvorumError.is(error) || error.details['reason'] !== 'notBuilt') throw error;
+    seen.add('a query that fails');
+  };
+
+  async checkEmails(records, before, revision: number): Promise<void> {
+    for (const email of emails) {
+      const holders = records.filter(({ value }) => value.email === email);
+      const indexed = holders.filter(this.isIndexed);
+      const found = await this.users.getBy('email', email, { revision });
+      if (found !== undefined || indexed.length > 0) expect(idsOf(holders)).toContain(found?.id);
+      const earlier = idsOf(before.filter(({ value }) => value.email === email));
+      if (indexed.some(({ id }) => !earlier.includes(id))) expect(indexed).toHaveLength(1);
     }
   }
 
@@ -123,12 +146,14 @@ class Model {
 async function runScenario(seed: number, rounds: Round[]): Promise<void> {
   await using cluster = await testCluster({ seed });
   const [kv, other] = [0, 1].map(() => cluster.client({ timeoutMs: 60_000 }));
-  const model = new Model(kv);
+  const model = new Model(kv, seed % 2 === 0);
   await model.users.put('1', { email: 'a' });
   for (const { actions, fault, faultAfterMs, query } of rounds) {
     const startRevision = model.checkedRevision;
     let pendingCount = actions.length;
-    const calls = Promise.all(actions.map((one, at) => perform(at % 2 ? kv : other, one).then(() => pendingCount--)));
+    const calls = Promise.all(
+      actions.map((one, at) => perform(at % 2 ? kv : other, model.isRaw, one).then(() => pendingCount--)),
+    );
     await cluster.advance(faultAfterMs);
     if (fault !== 'none' && pendingCount > 0) seen.add(`a ${fault} during a call`);
     await Promise.all([calls, fault === 'none' || injectFault(cluster, fault)]);
@@ -140,7 +165,7 @@ async function runScenario(seed: number, rounds: Round[]): Promise<void> {
   const values = (await model.users.range().all()).map(({ value }) => value);
   const repeated = emails.filter((email) => values.filter((value) => value.email === email).length > 1);
   expect(duplicates.map(({ key }) => key[0])).toEqual(repeated);
-  expect(await kv.count({ prefix: 'users-by/' })).toBe(2 + values.length + values.filter((value) => value.team).length);
+  expect(await kv.count({ prefix: 'users-by/' })).toBe(4 + values.length + values.filter((value) => value.team).length);
   if (removed > 0) seen.add('a stale entry');
   if (repeated.length > 0) seen.add('a reported duplicate');
   cluster.check();
@@ -152,6 +177,7 @@ test('at every revision, indexes agree with the records', async () => {
   expect([...seen].sort()).toEqual([
     'a crash during a call',
     'a partition during a call',
+    'a query that fails',
     'a refused duplicate',
     'a reported duplicate',
     'a second page',

@@ -4,14 +4,27 @@ import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { CallOptions } from '../../options.js';
 import type { IndexLayout } from './layout.js';
+import type { IndexRegistry } from './registry.js';
 
 /** This many keys of the largest size fit into one transaction. */
 export const transactionEntriesMax = 200;
 
-export async function dropIndex(client: Kvorum, index: IndexLayout, options: CallOptions): Promise<void> {
+export async function dropIndex(
+  client: Kvorum,
+  registry: IndexRegistry,
+  index: IndexLayout,
+  options: CallOptions,
+): Promise<void> {
   const hasState = await client.transact(async (scope) => {
-    const state = index.decodeState(await scope.get(index.stateKey));
+    const [stored, registration] = await Promise.all([scope.get(index.stateKey), registry.readIn(scope)]);
+    const state = index.decodeState(stored);
     if (state !== undefined && state !== 'drop') scope.put(index.stateKey, index.encodeState('drop'));
+    if (registration?.stateKeys.includes(index.stateKey) === true)
+      registry.write(
+        scope,
+        registration,
+        registration.stateKeys.filter((key) => key !== index.stateKey),
+      );
     return state !== undefined;
   }, options);
   // An index without a state key is already unusable, and a full store would refuse a new key.

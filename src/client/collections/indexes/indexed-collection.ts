@@ -31,10 +31,10 @@ import { DeclaredIndex, IndexLayout } from './layout.js';
 import { parseQuery, type QueryOptions } from './query-arguments.js';
 import { IndexReader } from './reader.js';
 import { planChange, type RecordChange } from './record-change.js';
+import type { IndexRegistry } from './registry.js';
 import { Reindexer } from './reindex.js';
 import { ClientSnapshot, scopeSnapshot, toRecord, type Snapshot } from './snapshot.js';
 import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
-import { createUndeclaredIndexCheck } from './undeclared.js';
 import type { QueuedWrite, WriteQueues } from './write-queues.js';
 import { IndexWriter, type PreparedWrite } from './writer.js';
 import { fenceWrite } from '../../calls/fences.js';
@@ -44,6 +44,7 @@ export interface IndexedSource<Value, Input> {
   readonly client: Kvorum;
   readonly plain: Collection<Value, Input>;
   readonly writeQueues: WriteQueues;
+  readonly registry: IndexRegistry;
   /** Validates the id. */
   keyOf(id: string): string;
   encodePut(id: string, value: Input, lease: PutExpiry['lease']): Uint8Array;
@@ -71,7 +72,6 @@ export class IndexedCollectionClient<
   readonly #indexPrefix: string;
   readonly #indexes: readonly DeclaredIndex<Value>[];
   readonly #writer: IndexWriter<Value>;
-  readonly #checkForUndeclaredIndexes: () => void;
 
   constructor(source: IndexedSource<Value, Input>, indexPrefix: string, definitions: Indexes) {
     const { plain } = source;
@@ -88,12 +88,7 @@ export class IndexedCollectionClient<
     this.#source = source;
     this.#indexPrefix = indexPrefix;
     this.#indexes = declareIndexes(plain.prefix, indexPrefix, definitions);
-    this.#writer = new IndexWriter(plain, this.#indexes);
-    this.#checkForUndeclaredIndexes = createUndeclaredIndexCheck(source.client, {
-      recordPrefix: plain.prefix,
-      indexPrefix,
-      names: this.#indexes.map(({ name }) => name),
-    });
+    this.#writer = new IndexWriter(plain, source.registry, this.#indexes);
   }
 
   async put(
@@ -223,12 +218,11 @@ export class IndexedCollectionClient<
     const reader = (name: string): IndexReader<Value> => {
       const { stateKey, entryPrefix } = this.#index(name);
       findScopeControl(scope)?.addIndex(stateKey, entryPrefix);
+      this.#source.registry.declareIn(scope);
       return this.#reader(name, scopeSnapshot(scope));
     };
-    const write = <T>(prepare: () => Promise<() => Promise<T>>): Promise<T> => {
-      this.#checkForUndeclaredIndexes();
-      return writeInOrder(scope, this.prefix, prepare);
-    };
+    const write = <T>(prepare: () => Promise<() => Promise<T>>): Promise<T> =>
+      writeInOrder(scope, this.prefix, prepare);
     const withoutResult = (apply: PreparedWrite) => async (): Promise<void> => {
       await apply();
     };
@@ -259,13 +253,18 @@ export class IndexedCollectionClient<
     const { client, plain } = this.#source;
     const { checkOnly, ...callOptions } = check.copyOptions(options, 'reindex', [...callOptionNames, 'checkOnly']);
     const isCheckOnly = check.checkBooleanOption(checkOnly, 'checkOnly');
-    const reindexer = new Reindexer(client, plain, callOptions, isCheckOnly);
+    const reindexer = new Reindexer(client, plain, this.#source.registry, callOptions, isCheckOnly);
     return reindexer.run(this.#indexes);
   }
 
   async dropIndex(name: string, options: CallOptions = check.noOptions): Promise<void> {
     const index = new IndexLayout(this.prefix, this.#indexPrefix, name);
-    await dropIndex(this.#source.client, index, check.copyOptions(options, 'dropIndex', callOptionNames));
+    await dropIndex(
+      this.#source.client,
+      this.#source.registry,
+      index,
+      check.copyOptions(options, 'dropIndex', callOptionNames),
+    );
   }
 
   #preparePut(scope: TransactionScope, id: string, bytes: Uint8Array, expiry: PutExpiry): Promise<PreparedWrite> {
@@ -294,7 +293,6 @@ export class IndexedCollectionClient<
     const { client, writeQueues } = this.#source;
     const { timeoutMs, signal } = options;
     check.checkGuard(options.guard);
-    this.#checkForUndeclaredIndexes();
     // Another write may start this one's dry run, so the guard must not depend on the asynchronous context.
     return fenceWrite(client, options, ({ guard = null }) =>
       writeQueues.run({ ...write, timeoutMs, signal }, (turn) =>
@@ -339,7 +337,7 @@ export class IndexedCollectionClient<
   }
 
   #reader(name: string, snapshot: Snapshot): IndexReader<Value> {
-    return new IndexReader(snapshot, this, this.#index(name));
+    return new IndexReader(snapshot, this, this.#source.registry, this.#index(name));
   }
 
   #index(name: string): DeclaredIndex<Value> {

@@ -6,6 +6,7 @@ import * as check from '../../arguments.js';
 import { storeLimits } from '../../engine/limits.js';
 import type { Entry } from '../../entry.js';
 import type { CollectionEntry } from '../entry.js';
+import { PartTypes } from './part-types.js';
 import { encodeParts, partEnd } from './tuple.js';
 import type { IndexDefinition } from './types.js';
 
@@ -18,12 +19,6 @@ export type IndexState = (typeof states)[number];
 
 const namePattern = /^[\w-]{1,64}$/;
 const stateSuffix = '.state';
-
-/** Returns `undefined` for any other key below the index prefix. */
-export function indexNameOfStateKey(indexPrefix: string, key: string): string | undefined {
-  const name = key.slice(indexPrefix.length, -stateSuffix.length);
-  return key.endsWith(stateSuffix) && namePattern.test(name) ? name : undefined;
-}
 
 /** What is known of an index without its declaration. */
 export class IndexLayout {
@@ -77,6 +72,7 @@ export class DeclaredIndex<Value> extends IndexLayout {
   readonly key: IndexDefinition<Value>['key'];
   readonly isUnique: boolean;
   readonly builtState: IndexState;
+  readonly partTypes = new PartTypes(this);
 
   constructor(recordPrefix: string, indexPrefix: string, name: string, definition: IndexDefinition<Value>) {
     super(recordPrefix, indexPrefix, name);

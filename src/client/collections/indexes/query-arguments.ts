@@ -6,6 +6,7 @@ import * as check from '../../arguments.js';
 import { remainingRange, type KeyRange } from '../../keys/key-order.js';
 import { optionNames, type ReadOptions } from '../../options.js';
 import type { IndexLayout } from './layout.js';
+import type { QueryParts } from './part-types.js';
 import { encodePart, encodeParts } from './tuple.js';
 import type { IndexPageOptions } from './types.js';
 import { rejectUndefinedField } from '../../calls/undefined-fields.js';
@@ -19,6 +20,7 @@ export interface QueryOptions extends IndexPageOptions, ReadOptions {
 export interface IndexQuery {
   /** `undefined` if no entry can match. */
   readonly span: KeyRange | undefined;
+  readonly parts: QueryParts;
   readonly reverse: boolean;
   readonly limit: number;
   readonly readOptions: ReadOptions;
@@ -47,12 +49,17 @@ export function parseQuery(
     throw check.invalidArgumentError('start must not sort after end, even with reverse; end is exclusive');
   const query = {
     span: whole.start === whole.end ? undefined : whole,
+    parts: { equals, bounds: Object.entries({ start, end }).filter(([, part]) => part !== undefined) } as QueryParts,
     reverse: check.checkBooleanOption(reverse, 'reverse'),
     limit: call === 'rangeBy' ? check.checkLimit(limit) : checkPageLimit(limit),
     readOptions,
   };
   if (after === undefined) return query;
   const { key, revision } = decodeCursor(index, after);
+  if (key < whole.start || (whole.end !== undefined && key >= whole.end))
+    throw check.invalidArgumentError(
+      'after is the cursor of another query; pass the same equals, start and end for every page',
+    );
   return { ...query, span: remainingRange(whole, key, query.reverse), readOptions: { revision, ...readOptions } };
 }
 

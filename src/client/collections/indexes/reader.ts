@@ -9,8 +9,9 @@ import { remainingRange, toRangeSelection } from '../../keys/key-order.js';
 import type { CollectionEntry } from '../entry.js';
 import type { DeclaredIndex } from './layout.js';
 import { encodeCursor, type IndexQuery } from './query-arguments.js';
+import type { IndexRegistry, Registration } from './registry.js';
 import { hasNoRecords, resolveEntries, type Records, type Snapshot } from './snapshot.js';
-import type { IndexPage } from './types.js';
+import type { IndexPage, IndexPart } from './types.js';
 
 /** With the extra entry that shows whether more follow, this fills one response of a range. */
 const batchEntriesMax = 998;
@@ -28,11 +29,13 @@ interface Match<Value> {
 export class IndexReader<Value> {
   readonly #snapshot: Snapshot;
   readonly #records: Records<Value>;
+  readonly #registry: IndexRegistry;
   readonly #index: DeclaredIndex<Value>;
 
-  constructor(snapshot: Snapshot, records: Records<Value>, index: DeclaredIndex<Value>) {
+  constructor(snapshot: Snapshot, records: Records<Value>, registry: IndexRegistry, index: DeclaredIndex<Value>) {
     this.#snapshot = snapshot;
     this.#records = records;
+    this.#registry = registry;
     this.#index = index;
   }
 
@@ -41,9 +44,10 @@ export class IndexReader<Value> {
     const index = this.#index;
     if (!index.isUnique)
       throw check.invalidArgumentError(`getBy needs a unique index, but ${index.name} is not; use page`);
-    const span = check.checkRange({ prefix: index.groupOf(Array.isArray(key) ? key : [key]) });
+    const equals = (Array.isArray(key) ? key : [key]) as IndexPart[];
+    const span = check.checkRange({ prefix: index.groupOf(equals) });
     let oldest: Match<Value> | undefined;
-    for await (const match of this.#matches({ span, reverse: false, limit: Infinity }))
+    for await (const match of this.#matches({ span, parts: { equals, bounds: [] }, reverse: false, limit: Infinity }))
       if (oldest === undefined || match.entry.createRevision < oldest.entry.createRevision) oldest = match;
     if (oldest?.record.error !== undefined) throw oldest.record.error;
     return oldest?.record;
@@ -71,21 +75,28 @@ export class IndexReader<Value> {
   }
 
   /** `limit` is only the size of the first batch. The caller ends the iteration. */
-  async *#matches({ span, reverse, limit }: Omit<IndexQuery, 'readOptions'>): AsyncGenerator<Match<Value>, void, void> {
+  async *#matches({
+    span,
+    parts,
+    reverse,
+    limit,
+  }: Omit<IndexQuery, 'readOptions'>): AsyncGenerator<Match<Value>, void, void> {
     const index = this.#index;
     // A query that cannot match still needs a revision and a built index, so it reads a span that has no entries.
     let rest = span ?? check.checkRange({ prefix: `${index.entryPrefix}\0` });
     for (let wanted = limit; ; wanted *= batchGrowthFactor) {
       const size = Math.min(wanted, batchEntriesMax);
       const bounds = toRangeSelection(rest);
-      const found = await this.#snapshot.range({ ...bounds, reverse, limit: size + 1, keysOnly: true });
-      const { resolved, storedState } = await resolveEntries(
-        this.#snapshot,
-        this.#records,
-        index,
-        found.slice(0, size),
-      );
-      await this.#requireBuilt(storedState);
+      const [found, rights] = await Promise.all([
+        this.#snapshot.range({ ...bounds, reverse, limit: size + 1, keysOnly: true }),
+        this.#registry.rights(),
+      ]);
+      const registryKeys = this.#registry.keysFor('query', rights);
+      const [{ resolved, storedState, others }] = await Promise.all([
+        resolveEntries(this.#snapshot, this.#records, index, found.slice(0, size), registryKeys),
+        wanted === limit && index.partTypes.check(this.#snapshot, parts, found[0]?.keyText),
+      ]);
+      await this.#requireBuilt(storedState, this.#registry.decode(others));
       for (const { entry, record } of resolved)
         if (record !== undefined && !index.isStale(entry, record))
           yield { entry, record, isLast: entry === found.at(-1) };
@@ -96,12 +107,12 @@ export class IndexReader<Value> {
     }
   }
 
-  async #requireBuilt(storedState: Entry | undefined): Promise<void> {
+  async #requireBuilt(storedState: Entry | undefined, { isInvalidated }: Registration): Promise<void> {
     const index = this.#index;
-    if (index.isBuilt(index.decodeState(storedState)) || (await hasNoRecords(this.#snapshot, index.recordPrefix)))
-      return;
+    const isBuilt = index.isBuilt(index.decodeState(storedState)) && !isInvalidated;
+    if (isBuilt || (await hasNoRecords(this.#snapshot, index.recordPrefix))) return;
     const advice = index.isUnique ? 'call reindex() until it reports no duplicates' : 'call reindex()';
-    const message = `index ${index.name} of ${index.recordPrefix} has not been built, so it may lack records; ${advice}`;
+    const message = `index ${index.name} of ${index.recordPrefix} has not been built, or a record was written without it, so it may lack records; declare it in every writer, and ${advice}`;
     throw new KvorumError('CONFIG', message, { details: { index: index.name, reason: 'notBuilt' } });
   }
 }

@@ -7,8 +7,10 @@ import type { Kvorum } from '../../api.js';
 import type { Entry } from '../../entry.js';
 import type { CallOptions } from '../../options.js';
 import type { CompareOptions, StepResult, Transaction } from '../../transactions/types.js';
-import { finishDrop, transactionEntriesMax } from './drop.js';
+import { beginBuild } from './begin-build.js';
+import { transactionEntriesMax } from './drop.js';
 import type { DeclaredIndex } from './layout.js';
+import type { IndexRegistry } from './registry.js';
 import {
   ClientSnapshot,
   hasNoRecords,
@@ -27,10 +29,11 @@ const rereadDelayMs = 2;
 export class Reindexer<Value> {
   readonly #client: Kvorum;
   readonly #records: Records<Value>;
+  readonly #registry: IndexRegistry;
   readonly #options: CallOptions;
   readonly #isCheckOnly: boolean;
-  /** For each index, compares that hold until it is dropped. */
-  readonly #notDropped = new Map<DeclaredIndex<Value>, CompareOptions[]>();
+  /** For each index, compares that hold until it is dropped, or a record is written without it. */
+  #notDropped = new Map<DeclaredIndex<Value>, CompareOptions[]>();
   readonly #duplicates: IndexDuplicate[] = [];
   readonly #reasonBySkippedId = new Map<string, string>();
   /** The revision of the first batch. */
@@ -40,9 +43,16 @@ export class Reindexer<Value> {
   #added = 0;
   #removed = 0;
 
-  constructor(client: Kvorum, records: Records<Value>, options: CallOptions, isCheckOnly: boolean) {
+  constructor(
+    client: Kvorum,
+    records: Records<Value>,
+    registry: IndexRegistry,
+    options: CallOptions,
+    isCheckOnly: boolean,
+  ) {
     this.#client = client;
     this.#records = records;
+    this.#registry = registry;
     this.#options = options;
     this.#isCheckOnly = isCheckOnly;
   }
@@ -54,8 +64,12 @@ export class Reindexer<Value> {
   async #check(indexes: readonly DeclaredIndex<Value>[]): Promise<ReindexResult> {
     const snapshot = new ClientSnapshot(this.#client, this.#options);
     const isEmpty = await hasNoRecords(snapshot, this.#records.prefix);
-    const states = await snapshot.getMany(indexes.map(({ stateKey }) => stateKey));
-    const notBuilt = indexes.filter((index, at) => !index.isBuilt(index.decodeState(states[at])) && !isEmpty);
+    const registryKeys = this.#registry.keysFor('query', await this.#registry.rights());
+    const stored = await snapshot.getMany([...indexes.map(({ stateKey }) => stateKey), ...registryKeys]);
+    const { isInvalidated } = this.#registry.decode(stored.slice(indexes.length));
+    const notBuilt = indexes.filter(
+      (index, at) => (!index.isBuilt(index.decodeState(stored[at])) || isInvalidated) && !isEmpty,
+    );
     await this.#scanRecords(indexes);
     for (const index of indexes) await this.#checkEntries(index);
     return { ...this.#result(), notBuilt: notBuilt.map(({ name }) => name) };
@@ -84,8 +98,8 @@ export class Reindexer<Value> {
 
   /** Adds all missing entries, and returns the indexes that were already built. */
   async #fill(indexes: readonly DeclaredIndex<Value>[]): Promise<Set<DeclaredIndex<Value>>> {
-    const builtBefore = new Set<DeclaredIndex<Value>>();
-    for (const index of indexes) if (await this.#begin(index)) builtBefore.add(index);
+    const { builtBefore, comparesByIndex } = await beginBuild(this.#client, this.#registry, indexes, this.#options);
+    this.#notDropped = comparesByIndex;
     await this.#scanRecords(indexes);
     this.#isFilled = true;
     return builtBefore;
@@ -96,21 +110,6 @@ export class Reindexer<Value> {
       this.#startRevision ??= snapshot.revision;
       for (const index of indexes) await this.#addMissing(index, stored, snapshot);
     });
-  }
-
-  /** Creates the state key if it is missing, and returns whether the index is built. */
-  async #begin(index: DeclaredIndex<Value>): Promise<boolean> {
-    await finishDrop(this.#client, index, this.#options);
-    const key = index.stateKey;
-    const state = await this.#client.update(
-      key,
-      (stored) => (stored ? undefined : index.encodeState('building')),
-      this.#options,
-    );
-    this.#notDropped.set(index, [
-      { key, createRevision: state?.createRevision ?? 0, value: { '!=': index.encodeState('drop') } },
-    ]);
-    return index.isBuilt(index.decodeState(state));
   }
 
   /** Visits the keys of a prefix in batches. A batch is repeated if its revision is compacted while it is read. */
@@ -238,7 +237,7 @@ export class Reindexer<Value> {
       this.#options,
     );
     if (succeeded) return results;
-    const message = `reindex: index ${index.name} was dropped while it was being built; call reindex() again if you need it`;
+    const message = `reindex: index ${index.name} was dropped while it was being built, or a writer that does not declare it wrote a record; declare it in every writer, and call reindex() again`;
     throw new KvorumError('CONFLICT', message, { details: { index: index.name, reason: 'dropped' } });
   }
 }

@@ -5,15 +5,18 @@ import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { Entry } from '../../entry.js';
 import type { RangeOptions, ReadOptions } from '../../options.js';
+import { findScopeControl } from '../../transactions/control.js';
 import type { RangeStep, TransactionScope } from '../../transactions/types.js';
 import type { CollectionEntry } from '../entry.js';
-import { isLockKey, readWithoutLocks } from '../lock-keys.js';
+import { isHiddenKey, readWithoutLocks } from '../lock-keys.js';
 import type { IndexLayout } from './layout.js';
 
 export interface Snapshot {
   /** Set by the first range. A transaction does not show its revision. */
   readonly revision?: Revision | undefined;
   range(selection: RangeStep['range']): Promise<Entry[]>;
+  /** The first key with this prefix. A transaction does not compare it. Must follow a range. */
+  peek(prefix: string): Promise<string | undefined>;
   /** Must follow a range. */
   getMany(keys: readonly string[]): Promise<(Entry | undefined)[]>;
 }
@@ -53,6 +56,10 @@ export class ClientSnapshot implements Snapshot {
     return entries;
   }
 
+  async peek(prefix: string): Promise<string | undefined> {
+    return (await this.range({ prefix, limit: 1, keysOnly: true }))[0]?.keyText;
+  }
+
   async getMany(keys: readonly string[]): Promise<(Entry | undefined)[]> {
     if (keys.length === 0) return [];
     try {
@@ -68,6 +75,7 @@ export class ClientSnapshot implements Snapshot {
 export function scopeSnapshot(scope: TransactionScope): Snapshot {
   return {
     range: (selection) => scope.range(selection),
+    peek: async (prefix) => (await findScopeControl(scope)?.peekKeys(prefix, 1))?.[0]?.keyText,
     getMany: (keys) => Promise.all(keys.map((key) => scope.get(key))),
   };
 }
@@ -76,16 +84,17 @@ export function toRecord<Value>(
   records: Records<Value>,
   stored: Entry | undefined,
 ): CollectionEntry<Value> | undefined {
-  return stored === undefined || isLockKey(stored) ? undefined : records.entryOf(stored);
+  return stored === undefined || isHiddenKey(stored) ? undefined : records.entryOf(stored);
 }
 
-/** Reads the records of the entries and the index's state key, in one round trip. Keys that are no entries are left out. */
+/** Reads the records of the entries, the index's state key and `otherKeys`, in one round trip. Keys that are no entries are left out. */
 export async function resolveEntries<Value>(
   snapshot: Snapshot,
   records: Records<Value>,
   index: IndexLayout,
   entries: readonly Entry[],
-): Promise<{ resolved: ResolvedEntry<Value>[]; storedState: Entry | undefined }> {
+  otherKeys: readonly string[] = [],
+): Promise<{ resolved: ResolvedEntry<Value>[]; storedState: Entry | undefined; others: (Entry | undefined)[] }> {
   const named = entries.flatMap((entry) => {
     const id = index.idOf(entry);
     return id === undefined ? [] : [{ entry, id }];
@@ -93,8 +102,13 @@ export async function resolveEntries<Value>(
   const [storedState, ...stored] = await snapshot.getMany([
     index.stateKey,
     ...named.map(({ id }) => records.prefix + id),
+    ...otherKeys,
   ]);
-  return { resolved: named.map((one, at) => ({ ...one, record: toRecord(records, stored[at]) })), storedState };
+  return {
+    resolved: named.map((one, at) => ({ ...one, record: toRecord(records, stored[at]) })),
+    storedState,
+    others: stored.slice(named.length),
+  };
 }
 
 export async function hasNoRecords(snapshot: Snapshot, prefix: string): Promise<boolean> {

@@ -9,6 +9,7 @@ import { findScopeControl, requireScopeControl } from '../../transactions/contro
 import type { PutExpiry, TransactionScope } from '../../transactions/types.js';
 import { readWithoutLocks } from '../lock-keys.js';
 import type { DeclaredIndex } from './layout.js';
+import type { IndexRegistry, Registration } from './registry.js';
 import { resolveEntries, scopeSnapshot, toRecord, type Records } from './snapshot.js';
 
 /** A validated value. */
@@ -25,24 +26,35 @@ export type PreparedWrite = (accepts?: (stored: Entry | undefined) => boolean) =
 interface IndexChange<Value> {
   readonly index: DeclaredIndex<Value>;
   readonly isBuilt: boolean;
+  /** Whether it is built or being built. */
+  readonly hasState: boolean;
   readonly oldKey: string | undefined;
   readonly newKey: string | undefined;
   /** The entry `newKey` if it exists, and in a unique index all others with the same index key. */
   readonly existing: readonly Entry[];
 }
 
+/** What a put has read. */
+interface CurrentState<Value> {
+  readonly stored: Entry | undefined;
+  readonly changes: readonly IndexChange<Value>[];
+  /** `undefined` if the client may not change it. */
+  readonly registration: Registration | undefined;
+}
+
 interface RecordPut {
   readonly bytes: Uint8Array;
   readonly expiry: PutExpiry | undefined;
-  readonly isNew: boolean;
 }
 
 export class IndexWriter<Value> {
   readonly #records: Records<Value>;
+  readonly #registry: IndexRegistry;
   readonly #indexes: readonly DeclaredIndex<Value>[];
 
-  constructor(records: Records<Value>, indexes: readonly DeclaredIndex<Value>[]) {
+  constructor(records: Records<Value>, registry: IndexRegistry, indexes: readonly DeclaredIndex<Value>[]) {
     this.#records = records;
+    this.#registry = registry;
     this.#indexes = indexes;
   }
 
@@ -55,9 +67,9 @@ export class IndexWriter<Value> {
   ): Promise<PreparedWrite> {
     const currentState = await this.#read(scope, id, value);
     return async (accepts = () => true) => {
-      const { stored, changes } = currentState();
-      if (accepts(stored)) await this.#put(scope, id, { bytes, expiry, isNew: stored === undefined }, changes);
-      return stored;
+      const state = currentState();
+      if (accepts(state.stored)) await this.#put(scope, id, { bytes, expiry }, state);
+      return state.stored;
     };
   }
 
@@ -81,14 +93,17 @@ export class IndexWriter<Value> {
   async #put(
     scope: TransactionScope,
     id: string,
-    { bytes, expiry, isNew }: RecordPut,
-    changes: readonly IndexChange<Value>[],
+    { bytes, expiry }: RecordPut,
+    { stored, changes, registration }: CurrentState<Value>,
   ): Promise<void> {
     const { prefix } = this.#records;
     const staleEntries: Entry[] = [];
     for (const change of changes) staleEntries.push(...(await this.#claim(scope, id, change)));
-    const mayBeFirst = isNew && changes.some(({ isBuilt }) => !isBuilt);
+    const mayBeFirst = stored === undefined && changes.some(({ isBuilt }) => !isBuilt);
     const isFirst = mayBeFirst && (await this.#isEmpty(scope));
+    const undeclared =
+      registration?.stateKeys.filter((key) => !this.#indexes.some(({ stateKey }) => stateKey === key)) ?? [];
+    const missed = undeclared.length === 0 ? [] : await this.#registry.filterWritable(undeclared);
     scope.put(prefix + id, bytes, expiry);
     for (const { key } of staleEntries) scope.delete(key);
     for (const { index, isBuilt, oldKey, newKey, existing } of changes) {
@@ -96,6 +111,15 @@ export class IndexWriter<Value> {
       if (newKey !== undefined && !existing.some(({ keyText }) => keyText === newKey)) scope.put(newKey, '');
       if (isFirst && !isBuilt) scope.put(index.stateKey, index.encodeState(index.builtState));
     }
+    if (registration === undefined) return;
+    // An index without a state key is not built, and a running build of it fails.
+    for (const stateKey of missed) {
+      requireScopeControl(scope).addIndex(stateKey, stateKey);
+      scope.delete(stateKey);
+    }
+    const maintained = changes.filter(({ hasState }) => hasState || isFirst).map(({ index }) => index.stateKey);
+    const outOfReach = undeclared.filter((key) => !missed.includes(key));
+    this.#registry.write(scope, registration, [...maintained, ...outOfReach], isFirst && outOfReach.length === 0);
   }
 
   /** Only an empty collection is compared. Otherwise an insert would conflict with the writes of the first records. */
@@ -107,11 +131,7 @@ export class IndexWriter<Value> {
   }
 
   /** Reads all that a put usually needs, in one request. */
-  async #read(
-    scope: TransactionScope,
-    id: string,
-    value: Value,
-  ): Promise<() => { stored: Entry | undefined; changes: IndexChange<Value>[] }> {
+  async #read(scope: TransactionScope, id: string, value: Value): Promise<() => CurrentState<Value>> {
     const control = requireScopeControl(scope);
     const keys = [this.#records.prefix + id];
     const prefixes: string[] = [];
@@ -123,18 +143,26 @@ export class IndexWriter<Value> {
       if (target !== undefined) (index.isUnique ? prefixes : keys).push(target);
       return { index, newKey, target };
     });
-    const currentEntries = await control.readTogether(keys, prefixes);
+    const rights = this.#registry.rights();
+    const registryKeys = this.#registry.keysFor('change', rights instanceof Promise ? await rights : rights);
+    if (registryKeys.length > 0) this.#registry.declareIn(scope);
+    const currentEntries = await control.readTogether([...keys, ...registryKeys], prefixes);
     return () => {
       const found = currentEntries();
       const stored = found.get(this.#records.prefix + id)?.[0];
       const record = toRecord(this.#records, stored);
+      const registration =
+        registryKeys.length === 0 ? undefined : this.#registry.decode(registryKeys.map((key) => found.get(key)?.[0]));
       const changes = planned.flatMap(({ index, newKey, target }) => {
         const state = index.decodeState(found.get(index.stateKey)?.[0]);
         if (state === 'drop') return [];
         const existing = found.get(target ?? '') ?? [];
-        return [{ index, isBuilt: index.isBuilt(state), oldKey: index.storedEntryKeyOf(record), newKey, existing }];
+        const isBuilt = index.isBuilt(state) && registration?.isInvalidated !== true;
+        return [
+          { index, isBuilt, hasState: state !== undefined, oldKey: index.storedEntryKeyOf(record), newKey, existing },
+        ];
       });
-      return { stored, changes };
+      return { stored, changes, registration };
     };
   }
 

@@ -3,6 +3,7 @@
 import { fromByteString, type ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import { escapeBytes } from '../../../base/escapes.js';
+import { isRegistrationKey } from '../../../base/index-registration.js';
 import type { EngineRequest, EngineResult } from '../../../client/engine/requests.js';
 import { mayWrite, type ClientOperation, type TransactionStep } from '../../../kv/commands.js';
 import { executedSteps } from '../../../kv/operations/transactions/walk.js';
@@ -65,6 +66,8 @@ function operationSteps(operation: ClientOperation): RequestSteps | undefined {
 
 /** Of a transaction that writes, it keeps only the writes. */
 function flatten(step: TransactionStep, isWrite: boolean): Step[] {
+  // Every put of a collection touches the registration of its indexes, which is none of the service's own steps.
+  if ('key' in step && isRegistrationKey(step.key)) return [];
   switch (step.kind) {
     case 'transaction': {
       const steps = step.success.flatMap((inner) => flatten(inner, isWrite));

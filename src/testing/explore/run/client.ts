@@ -206,7 +206,7 @@ function observeClock(stage: Stage, host: Host, clock: ClientClock): ClientClock
 }
 
 export function createClient(stage: Stage, engine: ExploreEngine, timeoutMs: number): KvorumClient {
-  const client = new KvorumClient(engine, timeoutMs, (done) => done());
+  const client = new KvorumClient(engine, timeoutMs, (done) => done(), engine, undefined, false);
   Object.defineProperty(client, 'clock', { value: observeClock(stage, engine.host, client.clock) });
   for (const name of multiStepMethods) {
     const method = (client[name] as Method).bind(client);
