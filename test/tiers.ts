@@ -9,7 +9,7 @@ export const tierPatterns = {
   smoke: ['test/smoke/**/*.test.ts'],
   /** The rules for the sources, which `npm run check` applies. */
   tidy: ['test/tidy.test.ts'],
-  /** In memory, but longer than a second or two. The files share a process, so they must restore globals. */
+  /** In one process, but too long for `npm test`. The files share a process, so they must restore globals. */
   slow: ['test/**/*.slow.test.ts'],
   /** Sockets, processes, real time, the build or mocked modules. Each file has its own process. */
   e2e: ['test/e2e/**/*.test.ts', 'test/**/*.e2e.test.ts'],
