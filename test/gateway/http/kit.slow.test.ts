@@ -212,3 +212,17 @@ test('the history of a key has the time of each version', async () => {
   );
   expect(errorsMs.map((ms) => ms <= 1_100)).toEqual([true, true]);
 });
+
+test('a time in seconds is refused, and a dropped result is an error', async () => {
+  const start = (at: number) => http.post('/kit/tasks?prefix=reports/', { id: 'a', input: 1, at });
+  expect((await start(wallStartMs / 1_000)).json).toMatchObject({
+    status: 400,
+    detail: expect.stringContaining('Unix seconds'),
+  });
+  await using _worker = task(kv, 'reports/', { input: z.int() }).work(() => () => 1);
+  await start(0);
+  expect(await read('/kit/tasks/a?prefix=reports/&waitMs=5000')).toMatchObject({
+    status: 400,
+    detail: expect.stringContaining('has succeeded, but its result was not stored'),
+  });
+});
