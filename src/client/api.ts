@@ -592,7 +592,7 @@ export interface Locks {
   /**
    * Acquires a lock, runs `fn` and releases the lock. The writes that `fn` makes through this client fail with
    * GUARD_FAILED once the lock is lost, unless they have `guard: null`, and the release waits for those in flight.
-   * The lock is not reentrant: waiting for it again inside `fn` emits a warning.
+   * The lock is not reentrant: waiting for it again inside `fn` without `waitMs` fails with INVALID_ARGUMENT.
    *
    * Fails with the exception from `fn`; with LOCK_LOST if the lock was lost before `fn` returned; and as
    * `lock` does.

@@ -2,14 +2,12 @@
 // nothing left behind.
 
 import { once } from 'node:events';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Kvorum, Lock, Term } from '../../src/client/index.js';
 import { errorOf } from '../errors.js';
 import { nodes, withCluster } from '../testing/test-cluster-fixture.js';
 
 const name = 'locks/a';
-
-afterEach(() => void vi.restoreAllMocks());
 
 async function expectNothingLeft(kv: Kvorum): Promise<void> {
   expect([await kv.range().all(), await kv.leases()]).toEqual([[], []]);
@@ -104,25 +102,21 @@ describe('withLock', () => {
       expect(await kv.withLock(name, cut, { ttlMs: 1_000 })).toBe('late');
     }));
 
-  test('warns once when it waits inside itself, and keeps waiting; concurrent callers get no warning', () =>
+  test('refuses to wait inside itself without a limit, and lets concurrent callers wait', () =>
     withCluster(async (kv, cluster) => {
-      const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
       await Promise.all([1, 2, 3].map(() => kv.withLock(name, () => kv.withLock('locks/b', () => cluster.advance(5)))));
       await kv.withLock(name, () => kv.withLock(name, () => kv.tryLock(name), { shared: true }), {
         shared: true,
       });
-      expect(warn).not.toHaveBeenCalled();
       for (const lease of [undefined, await kv.lease({ ttlMs: 60_000 })]) {
-        warn.mockClear();
         const nest = async (): Promise<Promise<string>[]> => {
-          const inner = [1, 2].map(() => kv.withLock(name, () => 'ran', { lease }));
+          await expect(kv.lock(name, { lease })).rejects.toThrow('locks are not reentrant');
+          expect(await kv.count({ prefix: `${name}/` })).toBe(1);
+          const inner = [1, 2].map(() => kv.withLock(name, () => 'ran', { lease, waitMs: 60_000 }));
           await cluster.advance(100);
           return inner;
         };
         expect(await Promise.all(await kv.withLock(name, nest, { lease }))).toEqual(['ran', 'ran']);
-        expect(warn.mock.calls).toEqual([
-          [expect.stringContaining(`lock ${name} is requested inside`), 'KvorumWarning'],
-        ]);
       }
     }));
 });

@@ -13,14 +13,16 @@ const enclosingFences = sharedValue('enclosingFences', () => new AsyncLocalStora
 
 /** One run of a function under a lock. */
 export class Fence {
+  readonly lockName: string;
   readonly guard: CommandGuard;
   /** `undefined` once the fence has ended, so that a context that outlives it does not retain the client. */
   #client: object | undefined;
   #writeCount = 0;
   #onDrained: (() => void) | undefined;
 
-  constructor(client: object, guard: CommandGuard) {
+  constructor(client: object, lockName: string, guard: CommandGuard) {
     this.#client = client;
+    this.lockName = lockName;
     this.guard = guard;
   }
 
@@ -106,6 +108,11 @@ export function fenceWrite<Options extends WriteOptions, T>(
   const pending = write({ ...options, guard: new FencedGuard(own ?? fences[0].guard, own !== undefined, fences) });
   for (const fence of fences) fence.track(pending);
   return pending;
+}
+
+/** Whether the calling code is inside a function that runs under the lock `name` of `client`. */
+export function isInsideLock(client: object, name: string): boolean {
+  return enclosingFences.getStore()?.some((fence) => fence.lockName === name && fence.covers(client)) === true;
 }
 
 /** Runs work that is shared or continues in the background, so that it does not depend on the locks of whoever starts it. */

@@ -7,9 +7,7 @@ import type { LeaseState } from '../options.js';
 import { sharedWeakMap } from '../runtime/shared-state.js';
 
 export interface HeldLock {
-  readonly name: string;
   readonly lease: LeaseState;
-  readonly isHeld: boolean;
 }
 
 const heldLocksStorage = new AsyncLocalStorage<readonly HeldLock[]>();
@@ -21,7 +19,7 @@ const locksInUse = new WeakSet<HeldLock>();
 let runningCount = 0;
 
 /** Returns the locks whose `withLock` or `lead` functions the calling code runs inside. */
-export function enclosingLocks(): readonly HeldLock[] {
+function enclosingLocks(): readonly HeldLock[] {
   return heldLocksStorage.getStore()?.filter((lock) => locksInUse.has(lock)) ?? [];
 }
 

@@ -5,10 +5,8 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Revision } from '../../kv/commands.js';
 import type { ClientEngine } from '../engine/engine.js';
-import { enclosingLocks, type HeldLock } from '../leases/holders.js';
 import type { OpenLease } from '../leases/open-lease.js';
 import { isTimeoutOrUnavailable } from '../leases/ttl-keys.js';
-import { platform } from '../links/platform.js';
 import type { Guard, LeaseState } from '../options.js';
 import { WaitScope } from '../calls/wait-scope.js';
 import { WaitQueue, tryReadWaitQueue, type Contender, type WaitQueueCalls, type QueuePosition } from './wait-queue.js';
@@ -44,6 +42,8 @@ export interface LocksCalls {
   readonly timeoutMs: number;
   /** Starts granting a lease and returns it immediately. */
   startGrant(ttlMs: number): OpenLease;
+  /** Whether the calling code is inside a `withLock` or `lead` function of this client for that name. */
+  isInsideLock(name: string): boolean;
 }
 
 /**
@@ -177,7 +177,7 @@ export class Locks {
   /** Tasks that share a lease share one key, so a local mutex serializes them. */
   async #acquireUnderLocalMutex(waitQueue: WaitQueue, request: ContenderRequest, scope: WaitScope): Promise<Revision> {
     const { key } = waitQueue;
-    if (this.#mutex.isLocked(key)) warnIfNested(request.name);
+    if (this.#mutex.isLocked(key)) this.#rejectDeadlock(request, 1);
     await this.#mutex.acquire(key, scope);
     try {
       // An abandoned attempt does not hold the mutex, or `tryLock` would mistake it for a task that wants the
@@ -192,6 +192,13 @@ export class Locks {
       this.#mutex.release(key);
       throw error;
     }
+  }
+
+  /** Called when a request is about to wait for one of `permits`. With several, another holder can release its permit. */
+  #rejectDeadlock({ name, waitMs }: ContenderRequest, permits: number): void {
+    if (waitMs !== undefined || permits > 1 || !this.#calls.isInsideLock(name)) return;
+    const message = `lock ${name} is requested inside the function that holds it, and locks are not reentrant; do the work without requesting it again, or give waitMs if the function does not await this request`;
+    throw new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'lock', name } });
   }
 
   /** Names the oldest contender, which always holds the lock. The one that has blocked the caller may only wait. */
@@ -214,7 +221,7 @@ export class Locks {
     const onBlocked = ({ token }: Contender): void => {
       // The details always have a token. The holder's replaces it if that can be read.
       if (waitMs === 0) throw lockHeldError(name, `a caller with fencing token ${token} is ahead`, { waitMs, token });
-      warnIfNested(name);
+      this.#rejectDeadlock(request, permitCount(mode));
     };
     const awaitLock = async (position: QueuePosition): Promise<void> => {
       const [{ kv }, { key }] = [this.#calls, waitQueue];
@@ -230,7 +237,7 @@ export class Locks {
       try {
         const sleeps = localWaiters.add(own);
         if (sleeps) {
-          warnIfNested(name);
+          this.#rejectDeadlock(request, permitCount(mode));
           await localWaiters.sleep(own, scope);
         }
         await waiter.wait(sleeps || isLong);
@@ -250,21 +257,6 @@ export class Locks {
       if (--localWaiters.activeCallCount === 0) this.#waitersByName.delete(name);
     }
   }
-}
-
-const warnedLocks = new WeakSet<HeldLock>();
-
-/**
- * Warns if a lock is requested inside the function that holds it. This is not an error, because there is no
- * deadlock unless the function awaits the inner call.
- */
-function warnIfNested(name: string): void {
-  const outer = enclosingLocks().find((lock) => lock.name === name && lock.isHeld);
-  if (outer === undefined || warnedLocks.has(outer)) return;
-  warnedLocks.add(outer);
-  platform.warn(
-    `lock ${name} is requested inside the function that holds it; locks are not reentrant, so awaiting it there is a deadlock`,
-  );
 }
 
 function noResponseError(name: string, timeoutMs: number): KvorumError {

@@ -84,7 +84,7 @@ export class OpenLock implements Lock {
 
   /** Runs `fn`, and guards the writes that it makes through `client` until the release. */
   runFenced<T>(client: object, fn: () => T): T {
-    this.#fence = new Fence(client, { key: checkKey(this.key), createRevision: this.token });
+    this.#fence = new Fence(client, this.name, { key: checkKey(this.key), createRevision: this.token });
     return this.#fence.run(fn);
   }
 

@@ -31,6 +31,7 @@ import { QueueKeys } from './queue/keys.js';
 import { OpenQueue } from './queue/queue.js';
 import type { Leader, LeadFunction, Lock, LockedFunction, Queue } from './types.js';
 import { parseCandidacy, defaultTtlMs, parseLockRequest } from './options.js';
+import { isInsideLock } from '../calls/fences.js';
 
 const decoder = new TextDecoder();
 
@@ -64,6 +65,7 @@ export class Recipes {
       kv: this.#unfencedKv,
       timeoutMs,
       startGrant: (ttlMs) => leases.startGrant(ttlMs, grantOptions(ttlMs)),
+      isInsideLock: (name) => isInsideLock(kv, name),
     });
   }
 

@@ -9,7 +9,6 @@ import { sleepRandom } from '../runtime/clock.js';
 import { KvorumError } from '../../base/errors.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { limitScope } from '../calls/key-waiters.js';
-import { platform } from '../links/platform.js';
 import { WaitScope } from '../calls/wait-scope.js';
 import { TransactionAttempt, isTransient, type Conflict, type TransactCalls, type TransactContext } from './attempt.js';
 import type { ConflictQueues, QueuePermit } from './conflict-queues.js';
@@ -53,7 +52,8 @@ class TransactCall<T> implements TransactContext {
   #queuePermit: QueuePermit | undefined;
   #lastConflict: Conflict | undefined;
   #conflictCount = 0;
-  #hasWarned = false;
+  /** Whether the latest attempt conflicted after its function had written a key of its reads outside the scope. */
+  #hadOutsideWrite = false;
   /** The durations of the latest attempt, without its wait for another transaction, and of the latest commit. */
   #lastAttemptMs = 0;
   #lastCommitMs = 0;
@@ -135,9 +135,9 @@ class TransactCall<T> implements TransactContext {
     const startMs = this.engine.nowMs();
     const outsideWrites: ByteString[] = [];
     // Recording has a cost, so it begins after a conflict.
-    const done = await (this.#conflictCount === 0 || this.#hasWarned
+    const done = await (this.#conflictCount === 0
       ? attempt.run(this.#fn, isLast)
-      : recordOutsideWrites(outsideWrites, () => attempt.run(this.#fn, isLast)));
+      : recordOutsideWrites(this.engine, outsideWrites, () => attempt.run(this.#fn, isLast)));
     this.#lastAttemptMs = this.engine.nowMs() - startMs;
     if (done === undefined) return undefined;
     const isSent = attempt.needsCommitRequest;
@@ -154,15 +154,10 @@ class TransactCall<T> implements TransactContext {
     this.#lastConflict = outcome;
     this.#conflictCount++;
     const ownKey = outsideWrites.find((key) => attempt.hasRead(key));
-    if (ownKey !== undefined) this.#warnOfOutsideWrite(ownKey);
+    // One such attempt may only have initialized the key.
+    if (ownKey !== undefined && this.#hadOutsideWrite) throw outsideWriteError(ownKey);
+    this.#hadOutsideWrite = ownKey !== undefined;
     return undefined;
-  }
-
-  #warnOfOutsideWrite(key: ByteString): void {
-    this.#hasWarned = true;
-    platform.warn(
-      `transact: the function reads ${formatKey(key)} in the transaction but writes it outside, so each attempt repeats that write and conflicts with it; write through the tx argument, as in collection.in(tx).put()`,
-    );
   }
 
   #waitBeforeCommit(attempt: TransactionAttempt, isLast: boolean): Promise<void> | undefined {
@@ -212,4 +207,9 @@ class TransactCall<T> implements TransactContext {
 function uncommittedError(code: KvorumError['code'], reason: string, cause?: unknown): KvorumError {
   const details = { operation: 'transact' };
   return new KvorumError(code, `transact: ${reason}; nothing was changed`, { details, cause });
+}
+
+function outsideWriteError(key: ByteString): KvorumError {
+  const message = `transact: the function reads ${formatKey(key)} in the transaction but writes it outside, so each attempt repeats that write and conflicts with it; write through the tx argument, as in collection.in(tx).put()`;
+  return new KvorumError('INVALID_ARGUMENT', message, { details: { operation: 'transact', key: formatKey(key) } });
 }

@@ -9,9 +9,10 @@ import { setUp } from './fixture.js';
 test('contention is retryable, and a reused id is not', async () => {
   await using f = await setUp();
   const deposit = once(f.kv, 'requests/');
+  const rival = f.c.client();
   const loseRace = async (tx: TransactionScope): Promise<void> => {
     await tx.get('balance');
-    await f.kv.increment('balance');
+    await rival.increment('balance');
   };
   expect(await errorOf(deposit('a', 1, loseRace, { timeoutMs: 100 }))).toMatchObject({
     code: 'CONFLICT',
