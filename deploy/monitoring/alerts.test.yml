@@ -62,16 +62,12 @@ tests:
   - name: KvorumMemberUnavailable fires
     interval: 1m
     input_series:
-      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
-        values: 60+60x30
       - series: kvorum_cluster_member_available{job="kvorum", instance="n1", member="n3"}
         values: 0+0x30
       - series: kvorum_cluster_member_available{job="kvorum", instance="n1", member="n2"}
         values: 0+0x30
       - series: kvorum_raft_is_leader{job="kvorum", instance="n1"}
         values: 1+0x30
-      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n4"}
-        values: 60+60x30
     alert_rule_test:
       - { alertname: KvorumMemberUnavailable, eval_time: 0m, exp_alerts: [] }
       - alertname: KvorumMemberUnavailable
@@ -85,15 +81,9 @@ tests:
             exp_annotations:
               summary: Member n3 does not respond, or does not store and apply entries.
               runbook: docs/operations/runbook.md#kvorummemberunavailable
-          - exp_labels: { severity: warning, job: kvorum, peer: n4 }
-            exp_annotations:
-              summary: Member n4 does not respond, or does not store and apply entries.
-              runbook: docs/operations/runbook.md#kvorummemberunavailable
   - name: KvorumMemberUnavailable stays quiet
     interval: 1m
     input_series:
-      - series: kvorum_raft_follower_silence_seconds{job="kvorum", instance="n1", peer="n3"}
-        values: 0.1+0x30
       - series: kvorum_cluster_member_available{job="kvorum", instance="n1", member="n3"}
         values: 1+0x30
       - series: kvorum_raft_is_leader{job="kvorum", instance="n1"}
@@ -396,10 +386,6 @@ tests:
     input_series:
       - series: kvorum_apply_lag_seconds{job="kvorum", instance="n1"}
         values: 6+0x30
-      - series: kvorum_applied_index{job="kvorum", instance="n2"}
-        values: 100+0x30
-      - series: kvorum_raft_commit_index{job="kvorum", instance="n2"}
-        values: 100+10x30
     alert_rule_test:
       - { alertname: KvorumApplyLag, eval_time: 1m, exp_alerts: [] }
       - alertname: KvorumApplyLag
@@ -409,19 +395,11 @@ tests:
             exp_annotations:
               summary: n1 is more than 5 s behind in applying committed entries.
               runbook: docs/operations/runbook.md#kvorumapplylag
-          - exp_labels: { severity: warning, job: kvorum, instance: n2 }
-            exp_annotations:
-              summary: n2 is more than 5 s behind in applying committed entries.
-              runbook: docs/operations/runbook.md#kvorumapplylag
   - name: KvorumApplyLag stays quiet
     interval: 1m
     input_series:
       - series: kvorum_apply_lag_seconds{job="kvorum", instance="n1"}
         values: 1+0x18 60 1+0x10
-      - series: kvorum_applied_index{job="kvorum", instance="n2"}
-        values: 100+1000x30
-      - series: kvorum_raft_commit_index{job="kvorum", instance="n2"}
-        values: 600+1000x30
     alert_rule_test:
       - { alertname: KvorumApplyLag, eval_time: 19m, exp_alerts: [] }
       - { alertname: KvorumApplyLag, eval_time: 20m, exp_alerts: [] }
@@ -515,12 +493,6 @@ tests:
         values: 200000000+0x30
       - series: kvorum_disk_required_bytes{job="kvorum", instance="n1"}
         values: 8000000000+0x30
-      - series: kvorum_disk_free_bytes{job="kvorum", instance="n2"}
-        values: 3900000000+0x30
-      - series: kvorum_db_bytes{job="kvorum", instance="n2"}
-        values: 2000000000+0x30
-      - series: kvorum_log_bytes{job="kvorum", instance="n2"}
-        values: 200000000+0x30
     alert_rule_test:
       - { alertname: KvorumDiskSpaceLow, eval_time: 1m, exp_alerts: [] }
       - alertname: KvorumDiskSpaceLow
@@ -529,10 +501,6 @@ tests:
           - exp_labels: { severity: warning, job: kvorum, instance: n1 }
             exp_annotations:
               summary: The disk of n1 is too small for its data.
-              runbook: docs/operations/runbook.md#kvorumdiskspacelow
-          - exp_labels: { severity: warning, job: kvorum, instance: n2 }
-            exp_annotations:
-              summary: The disk of n2 is too small for its data.
               runbook: docs/operations/runbook.md#kvorumdiskspacelow
   - name: KvorumDiskSpaceLow stays quiet
     interval: 1m
@@ -545,12 +513,6 @@ tests:
         values: 200000000+0x30
       - series: kvorum_disk_required_bytes{job="kvorum", instance="n1"}
         values: 3100000000+0x30
-      - series: kvorum_disk_free_bytes{job="kvorum", instance="n2"}
-        values: 4000000000+0x30
-      - series: kvorum_db_bytes{job="kvorum", instance="n2"}
-        values: 2000000000+0x30
-      - series: kvorum_log_bytes{job="kvorum", instance="n2"}
-        values: 200000000+0x30
     alert_rule_test:
       - { alertname: KvorumDiskSpaceLow, eval_time: 20m, exp_alerts: [] }
 
@@ -874,8 +836,6 @@ tests:
         values: 7300+60x30
       - series: kvorum_scrub_interval_seconds{job="kvorum", instance="n1"}
         values: 3600+0x30
-      - series: kvorum_scrub_age_seconds{job="kvorum", instance="n2"}
-        values: 180000+60x30
     alert_rule_test:
       - { alertname: KvorumScrubOverdue, eval_time: 0m, exp_alerts: [] }
       - alertname: KvorumScrubOverdue
@@ -884,10 +844,6 @@ tests:
           - exp_labels: { severity: warning, job: kvorum, instance: n1 }
             exp_annotations:
               summary: n1 has completed no scrub for two intervals.
-              runbook: docs/operations/runbook.md#kvorumscruboverdue
-          - exp_labels: { severity: warning, job: kvorum, instance: n2 }
-            exp_annotations:
-              summary: n2 has completed no scrub for two intervals.
               runbook: docs/operations/runbook.md#kvorumscruboverdue
   - name: KvorumScrubOverdue stays quiet
     interval: 1m

@@ -25,11 +25,10 @@ groups:
           summary: Prometheus has no targets for {{ or $labels.job "any kvorum cluster" }}.
           runbook: docs/operations/runbook.md#kvorumtargetsmissing
 
-      # Release 0.3.0 and earlier report only the silence of a member.
       - alert: KvorumMemberUnavailable
         expr: >-
-          max by (job, namespace, peer) (kvorum_raft_follower_silence_seconds > 10
-          or label_replace(kvorum_cluster_member_available == 0 and ignoring (member) kvorum_raft_is_leader == 1,
+          max by (job, namespace, peer) (label_replace(
+          kvorum_cluster_member_available == 0 and ignoring (member) kvorum_raft_is_leader == 1,
           "peer", "$1", "member", "(.*)"))
         for: 1m
         labels:
@@ -132,11 +131,8 @@ groups:
           summary: More than 1% of the {{ $labels.kind }}s on {{ $labels.instance }} take over 500 ms.
           runbook: docs/operations/runbook.md#kvorumslowrequests
 
-      # Release 0.3.0 and earlier do not report the lag, so their indexes are compared instead.
       - alert: KvorumApplyLag
-        expr: >-
-          kvorum_apply_lag_seconds > 5
-          or (kvorum_applied_index < kvorum_raft_commit_index offset 1m unless kvorum_apply_lag_seconds)
+        expr: kvorum_apply_lag_seconds > 5
         for: 2m
         labels:
           severity: warning
@@ -173,11 +169,9 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is slow: p99 fsync latency is above 100 ms.'
           runbook: docs/operations/runbook.md#kvorumslowdisk
 
-      # The sizing rule of docs/operations/capacity.md. For release 0.3.0 and earlier, a third of the store counts as data.
+      # The sizing rule of docs/operations/capacity.md.
       - alert: KvorumDiskSpaceLow
-        expr: >-
-          kvorum_disk_free_bytes + kvorum_db_bytes + kvorum_log_bytes
-          < (kvorum_disk_required_bytes or 6 * kvorum_db_bytes / 3 + 2 * 2 ^ 30)
+        expr: kvorum_disk_free_bytes + kvorum_db_bytes + kvorum_log_bytes < kvorum_disk_required_bytes
         for: 2m
         labels:
           severity: warning
@@ -310,11 +304,8 @@ groups:
           summary: '{{ $labels.instance }} has had no good backup for two intervals.'
           runbook: docs/operations/runbook.md#kvorumbackuptooold
 
-      # Release 0.2.0 does not report its interval, so the default is assumed.
       - alert: KvorumScrubOverdue
-        expr: >-
-          kvorum_scrub_age_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
-          or (kvorum_scrub_age_seconds > 2 * 86400 unless kvorum_scrub_interval_seconds)
+        expr: kvorum_scrub_age_seconds > 2 * (kvorum_scrub_interval_seconds > 0)
         for: 10m
         labels:
           severity: warning

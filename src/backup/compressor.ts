@@ -2,15 +2,9 @@
 // so the node that reads the store spends no CPU time on compression.
 
 import { promisify } from 'node:util';
-import { brotliCompress, constants, deflateRaw } from 'node:zlib';
-import { decodeHeaderFrame } from './decoder.js';
-import { brotliFormatVersion, FrameWriter, type Compression, type Frame } from './frames.js';
+import { brotliCompress, constants } from 'node:zlib';
+import { brotliFormatVersion, FrameWriter, type Frame } from './frames.js';
 
-/**
- * Brotli takes a quarter of deflate's time for about the same size. Every release that can restore this format level
- * reads it. Backups of lower levels are deflated, so that they still serve after a rollback.
- */
-const brotliFormatLevelMin = 11;
 /** The window covers a frame of the usual size. The decoder allocates it for each frame. */
 const brotliWindowBits = 18;
 /** Smaller bodies are stored uncompressed, as are bodies that shrink by less than an eighth. */
@@ -32,7 +26,6 @@ interface PendingFrame {
 export class BackupCompressor {
   private readonly writer = new FrameWriter();
   private readonly pendingFrames: PendingFrame[] = [];
-  private compression: Exclude<Compression, 'plain'> = 'deflated';
   private incompressibleFramesInARow = 0;
   private readonly inFlightFramesMax: number;
 
@@ -47,12 +40,12 @@ export class BackupCompressor {
    */
   async compressFrame(frame: Frame): Promise<Uint8Array[]> {
     const { kind, compression, body, frameNumber } = frame;
-    if (frameNumber === 0) this.chooseFormat(frame);
+    if (frameNumber === 0) this.writer.formatVersion = Math.max(frame.version, brotliFormatVersion);
     const isSkipped =
       this.incompressibleFramesInARow >= incompressibleFramesMax && frameNumber % incompressibleFramesMax !== 0;
     const isTried =
       kind === 'versions' && compression === 'plain' && body.length >= compressibleBodyBytesMin && !isSkipped;
-    const compressed = isTried ? compressBody(body, this.compression) : undefined;
+    const compressed = isTried ? compressBody(body) : undefined;
     // Prevents an unhandled rejection. A failure is thrown later, when this frame is awaited, but the frame
     // may never be awaited.
     compressed?.catch(() => undefined);
@@ -63,25 +56,18 @@ export class BackupCompressor {
     return packed;
   }
 
-  private chooseFormat(headerFrame: Frame): void {
-    const usesBrotli = decodeHeaderFrame(headerFrame).formatLevel >= brotliFormatLevelMin;
-    this.compression = usesBrotli ? 'brotli' : 'deflated';
-    this.writer.formatVersion = Math.max(headerFrame.version, usesBrotli ? brotliFormatVersion : 0);
-  }
-
   private write({ kind, compression, body }: Frame, compressed: Uint8Array | undefined): Uint8Array {
     if (compressed === undefined) return this.writer.write(kind, body, compression);
     const savesEnough = compressed.length < (body.length * 7) / 8;
     this.incompressibleFramesInARow = savesEnough ? 0 : this.incompressibleFramesInARow + 1;
-    return savesEnough ? this.writer.write(kind, compressed, this.compression) : this.writer.write(kind, body);
+    return savesEnough ? this.writer.write(kind, compressed, 'brotli') : this.writer.write(kind, body);
   }
 }
 
-/** Uses the fastest levels, because twice the CPU time would save at most a fifth of the size. */
-function compressBody(body: Uint8Array, compression: Exclude<Compression, 'plain'>): Promise<Uint8Array> {
+/** Uses the fastest level, because twice the CPU time would save at most a fifth of the size. */
+function compressBody(body: Uint8Array): Promise<Uint8Array> {
   // Each chunk of output costs a round trip to the thread pool.
   const chunkSize = body.length;
-  if (compression === 'deflated') return promisify(deflateRaw)(body, { level: 1, chunkSize });
   const params = { [constants.BROTLI_PARAM_QUALITY]: 0, [constants.BROTLI_PARAM_LGWIN]: brotliWindowBits };
   return promisify(brotliCompress)(body, { params, chunkSize });
 }

@@ -87,7 +87,7 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
 
 const fieldNames = Object.keys(fieldValidators) as (keyof BackupHeader)[];
 
-/** The lowest format version that can hold the backup, so that older releases read it where they can. */
+/** The lowest format version that can hold the backup. */
 export function requiredFormatVersion(header: BackupHeader): number {
   // An older release would ignore the `salvage` field, and restore an incomplete backup as if it were
   // complete.

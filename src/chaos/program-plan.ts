@@ -55,7 +55,7 @@ export function makeProgramPlan(options: PlanOptions): ChaosPlan {
     .filter((row) => row.length > 0)
     .flatMap((row) => (names.includes(serviceKill.kind) ? [row, [serviceKill]] : [row]));
   const openingRows = durationMs >= openedRunMsMin && names.includes('isolate') ? opening.map((one) => [one]) : [];
-  // The opening has its own generator, so that a seed gives the same rounds as in earlier releases.
+  // The opening has its own generator, so that it does not change the rounds of a seed.
   const first = scheduleFaults(openingRows, 0, new Prng(seed ^ 0x09e4));
   return completePacedPlan(options, first, scheduleFaults(rows, durationMs, new Prng(seed)));
 }

@@ -154,7 +154,7 @@ export interface Keys {
    * Reads how long a key has left, whichever user set its TTL or lease. Returns `undefined` if the key does not exist.
    * The time can be up to 5% more than the `ttlMs` that was set.
    *
-   * Fails with UNSUPPORTED on a node older than 0.5.0, and as `get` does.
+   * Fails as `get` does.
    *
    * @example
    * ```ts
@@ -419,7 +419,7 @@ export interface Watches {
    * reader does not delay writers or other watchers.
    *
    * Throws INVALID_ARGUMENT or TOO_LARGE synchronously. Iteration fails with COMPACTED if `resync` is false;
-   * with UNSUPPORTED if no node supports watches; and with ABORTED. It ends when the watch or the client is
+   * and with ABORTED. It ends when the watch or the client is
    * closed.
    *
    * @example
@@ -715,7 +715,7 @@ export interface Cluster {
    * acknowledged before the call. By default a follower produces it while it continues to serve requests.
    * Resolves when the first bytes arrive. `timeoutMs` applies to that wait and to each later wait for data.
    *
-   * Fails with UNSUPPORTED if no node supports backups; with OVERLOADED or UNAVAILABLE, possibly midway, if
+   * Fails with OVERLOADED or UNAVAILABLE, possibly midway, if
    * the node cannot continue (start a new backup); with CORRUPT, before the last bytes, if the backup could not
    * be restored; with DISK if verifying it needs more temporary space; and with INVALID_ARGUMENT, TIMEOUT,
    * ABORTED or CLOSED.

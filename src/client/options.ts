@@ -698,9 +698,9 @@ export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'node
   readonly reachable: boolean;
   /** Why it is not reachable. */
   readonly reason?: string;
-  /** The warnings that `trouble` joins, each with its kind. Absent from a node of 0.8.0 or older, or through one. */
+  /** The warnings that `trouble` joins, each with its kind. */
   readonly warnings?: readonly NodeWarning[];
-  /** Free space on its disk. Like the next two fields, absent for a node of an older version. */
+  /** Free space on its disk. */
   readonly diskFreeBytes?: number;
   /** Why it would reject writes that add data when it is the leader. Absent if it has enough space. */
   readonly spaceShortage?: string;
@@ -711,14 +711,11 @@ export interface NodeReport extends Partial<Omit<NodeStatus, 'clusterId' | 'node
    * quota.
    */
   readonly quota?: { readonly dataBytes: number; readonly quotaBytes: number; readonly warningBytes: number };
-  /** Its priority for leadership, 0 if it has none. Like the next field, absent for a node of 0.3.0 or older. */
+  /** Its priority for leadership, 0 if it has none. */
   readonly priority?: number;
   /** The round trips that it has measured to the members that it is connected to, by their ids. */
   readonly roundTrips?: readonly { readonly to: string; readonly durationMs: number }[];
-  /**
-   * The kind of `spaceShortage`: `disk` if the disk or the log is nearly full, and otherwise `quota`. Absent whenever
-   * `warnings` is.
-   */
+  /** The kind of `spaceShortage`: `disk` if the disk or the log is nearly full, and otherwise `quota`. */
   readonly spaceShortageKind?: 'disk' | 'quota';
 }
 
@@ -737,7 +734,7 @@ export interface ClusterStatus {
   readonly principal?: string;
   /** One report per member, or per endpoint while the members are unknown. */
   readonly nodes: readonly NodeReport[];
-  /** The members that vote. Like all fields below, absent when only nodes of older versions respond. */
+  /** The members that vote. Like all fields below, absent when no node responds. */
   readonly voters?: readonly string[];
   /** The members that do not vote: learners, and newcomers that await promotion. */
   readonly learners?: readonly string[];

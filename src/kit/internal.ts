@@ -1,6 +1,6 @@
 // The internal entry point of the kit: all that the gateway uses of it, for the routes under `/v1/kit`. The package does
 // not export it. A node runs this code on stored records that applications of other releases wrote, and they read what
-// it writes, so a change to a format behind these names concerns nodes too (docs/reference/older-releases.md).
+// it writes, so a change to a format behind these names concerns nodes too.
 //
 // It loads most of the kit. The gateway therefore imports its values only in modules that it loads on first use.
 

@@ -59,10 +59,7 @@ export interface LocalClusterOptions {
   readonly config?: Readonly<Record<string, unknown>>;
   /** The address that a node uses to reach another, such as that of a proxy. */
   addressSeenBy?(nodeId: string, other: LocalNode): string;
-  /**
-   * Like `addressSeenBy`, but the cluster file, the log and the clients keep the real addresses. It needs nodes of
-   * release 0.4.0 or later.
-   */
+  /** Like `addressSeenBy`, but the cluster file, the log and the clients keep the real addresses. */
   readonly dialedAddress?: ((nodeId: string, other: LocalNode) => string) | undefined;
   /** More flags for a node's process. */
   extraFlags?(nodeId: string): readonly string[];

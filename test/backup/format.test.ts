@@ -98,8 +98,8 @@ describe('a backup', () => {
   });
 
   test.each([
-    { formatLevel: 10, version: 1, compression: 'deflated' },
-    { formatLevel: 11, version: 4, compression: 'brotli' },
+    { formatLevel: 10, version: 4, compression: 'brotli' },
+    { formatLevel: 13, version: 4, compression: 'brotli' },
   ])(
     'is smaller when compressed at format level $formatLevel, and decodes to the same data',
     async ({ formatLevel, ...frame }) => {

@@ -51,7 +51,6 @@ describe('an alias', () => {
     ['lease keep-alive 7 --once', 'lease keep 7 --once', { once: true }],
     ['cert show --dir d', 'cert show --folder d', { folder: 'd' }],
     ['cert init shop --dir=d', 'cert init shop --folder=d', { folder: 'd' }],
-    ['start --chaos-dir d', 'start --chaos-folder d', { chaosFolder: 'd' }],
   ])('%s means the same as %s', async (alias, original, options) => {
     const parsed = await parse(...alias.split(' '));
     expect(parsed.options).toMatchObject(options);

@@ -78,11 +78,6 @@ function observationWith({ metrics, node, all, last, status, rest }: Changes): C
 }
 
 const down = { reachable: false, reason: 'refused', metrics: undefined as never, clockOffset: undefined };
-const ofOldNodes = {
-  unavailable: undefined as never,
-  failuresTolerated: undefined as never,
-  hasQuorum: undefined as never,
-};
 const roundTrip = { 'kvorum_raft_follower_round_trip_seconds{peer="n2"}': 0.4 };
 const quotaWith = (dataBytes: number) => ({ quota: { dataBytes, quotaBytes: 100, warningBytes: 80 } });
 const delay = (seconds: number): Values => ({ nodejs_eventloop_lag_p99_seconds: seconds });
@@ -241,11 +236,6 @@ test.each<[string, Changes, RegExp[]]>([
     { node: down, status: { leader: 'n2', unavailable: ['n1'], failuresTolerated: 0 } },
     [/^critical failure-tolerance null one more failure.* n1/, /^warning members n1 .*down/],
   ],
-  [
-    'a dead member of an older release',
-    { node: down, status: { leader: 'n2', ...ofOldNodes } },
-    [/^critical failure-tolerance/, /^warning members n1 .*down/],
-  ],
   ['a member that only this machine cannot reach', { node: down }, [/^warning members n1 .*from this machine/]],
   [
     'a lost quorum',
@@ -283,7 +273,7 @@ test.each<[string, Changes, RegExp[]]>([
   ],
   [
     'diverged members',
-    { node: { difference: 'hashes', trouble: 'odd' } },
+    { node: { difference: 'hashes', warnings: [{ kind: 'backupFailed', message: 'odd' }] } },
     [/^critical node-warnings n1/, /^warning .*odd/],
   ],
 ])('the findings for %s', (_name, changes, expected) => {
@@ -333,10 +323,12 @@ test('the kind of a warning decides whether it is advisory, whatever its text', 
   expect(diagnoseWith('ofALaterRelease' as NodeWarningKind, 'new').status).toBe('warning');
 });
 
-test("an older node's limit that is nearly reached is advisory, unlike the warnings around it", () => {
+test('a limit that is nearly reached is advisory, unlike the warnings around it', () => {
   const usage = { used: 1, limit: 1, scope: 'a user', setting: 'its limits' };
   const near = (['watches', 'connections'] as const).map((kind) => formatLimitWarning(kind, usage));
-  const diagnoseWith = (...warnings: string[]) => diagnose(observationWith({ node: { trouble: warnings.join('; ') } }));
+  const toWarning = (message: string) =>
+    ({ kind: near.includes(message) ? 'clientLimit' : 'backupFailed', message }) as const;
+  const diagnoseWith = (...texts: string[]) => diagnose(observationWith({ node: { warnings: texts.map(toWarning) } }));
   const advisories = near.map((text) => ({ message: `it reports: ${text}`, advisory: true }));
   expect(diagnoseWith(...near)).toMatchObject({ status: 'ok', findings: advisories });
   expect(diagnoseWith('first', ...near, 'last')).toMatchObject({
@@ -346,7 +338,11 @@ test("an older node's limit that is nearly reached is advisory, unlike the warni
 });
 
 test("a node's text cannot add lines or terminal codes", () => {
-  const lines = diagnosisLines(diagnose(observationWith({ node: { version: 'a\nb', trouble: '\u001b[2J' } })));
+  const lines = diagnosisLines(
+    diagnose(
+      observationWith({ node: { version: 'a\nb', warnings: [{ kind: 'backupFailed', message: '\u001b[2J' }] } }),
+    ),
+  );
   expect(lines.filter((line) => line.includes('\n') || line.includes('\u001b[2J'))).toEqual([]);
 });
 
@@ -381,7 +377,7 @@ test.each<[Values, RegExp[]]>([
   ]);
 });
 
-test('the test writes and the list of members get only the time that the status has left', async () => {
+test('the test writes get only the time that the status has left', async () => {
   const deadline = { leftMs: 30_000 };
   const timeOut = () => vi.fn().mockRejectedValue(new KvorumError('TIMEOUT', 'no response'));
   const client = {
@@ -391,10 +387,8 @@ test('the test writes and the list of members get only the time that the status 
       return Promise.resolve({ leader: 'n1', nodes: [{ id: 'n1', address: ':', reachable: true }] });
     },
     keepLeaseAlive: timeOut(),
-    members: { list: timeOut() },
   };
   const http = { credentials: undefined, token: undefined, timeoutMs: 30_000 };
   await observeCluster(client as never, http, true, deadline as never);
   expect(client.keepLeaseAlive).toHaveBeenCalledWith(expect.any(Number), { timeoutMs: 7_000 });
-  expect(client.members.list).toHaveBeenCalledWith({ timeoutMs: 7_000 });
 });

@@ -1,10 +1,11 @@
 // A mirror copies keys with a TTL, with their time left. The two clusters have separate virtual clocks.
 
-import { expect, test, vi } from 'vitest';
-import type { Kvorum, KvorumClient } from '../../src/client/index.js';
-import { leaseTimes } from '../../src/client/leases/lease-times.js';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Kvorum } from '../../src/client/index.js';
+import { Leases } from '../../src/client/leases/leases.js';
 import { StepSequencer } from '../../src/mirror/step-sequencer.js';
 import { takeOver } from '../../src/mirror/takeover.js';
+import { unsupportedError } from '../../src/server/api/level-check.js';
 import { Pair } from './mirror-pair.js';
 
 const minuteMs = 60_000;
@@ -69,19 +70,15 @@ test('an expiry in the source does not prevent a switch-over, but a delete does'
   expect(await keysOf(source)).toEqual([]);
 });
 
-test('keys with a TTL are skipped and counted while the target is below format level 11', async () => {
+test('a key with a TTL ends the mirror if the format level of the target is too low for it', async () => {
   await using pair = await Pair.start();
-  const { source, target } = pair;
-  const level = vi.spyOn((target as KvorumClient)[leaseTimes](), 'hasTtlLeases').mockResolvedValue(false);
-  await source.put('k/a', '1', { ttlMs });
-  const { revision } = await source.put('k/b', '1');
-  const running = pair.mirror();
-  await pair.reached(running, revision);
-  await pair.reached(running, (await source.put('k/b', '2', { ttlMs })).revision);
-  level.mockRestore();
-  await pair.reached(running, (await source.put('k/c', '1', { ttlMs })).revision);
-  await running.end();
-  expect([running.mirror.progress()?.skipped, await keysOf(target)]).toEqual([2, ['c=1 3']]);
+  await pair.source.put('k/a', '1', { ttlMs });
+  const grant = vi.spyOn(Leases.prototype, 'grantWithoutRenewal').mockRejectedValue(unsupportedError('ttlLease'));
+  onTestFinished(() => grant.mockRestore());
+  expect(await pair.mirror().ended).toMatchObject({
+    code: 'UNSUPPORTED',
+    message: expect.stringContaining('run kvorum upgrade') as unknown,
+  });
 });
 
 test('steps are sent and end in order whichever lookup finishes first, and none is sent after a failure', async () => {

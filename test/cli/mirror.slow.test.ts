@@ -362,19 +362,18 @@ test.each(['switch-over', 'takeover'])('a %s keeps revisions short on request, u
   }
 });
 
-test('a target below format level 7 is released with a warning that says how to raise its revision', async () => {
+test('a switch-over or a fail-over fails if the target cannot raise its revision, and can then be repeated', async () => {
   await using pair = await Pair.start();
   const refuse = (): Promise<never> => Promise.reject(new KvorumError('UNSUPPORTED', 'format level 6'));
   const older = new Proxy(pair.target, {
     get: (of, name): unknown => (name === 'raiseRevision' ? refuse : (Reflect.get(of, name) as () => void).bind(of)),
   });
-  const advice = /kvorum upgrade.*kvorum raise-revision \d{16}/;
-  await pair.source.put('a', '1');
-  const running = pair.mirror({ target: older, switchOver: true });
-  expect(await running.ended).toBeUndefined();
-  expect(running.mirror.warning).toMatch(advice);
-  await pair.bring({ overwrite: true });
-  expect((await takeOver(older, new AbortController().signal)).warnings).toEqual([expect.stringMatching(advice)]);
+  const { revision } = await pair.source.put('a', '1');
+  const { signal } = new AbortController();
+  expect(await pair.mirror({ target: older, switchOver: true }).ended).toMatchObject({ code: 'UNSUPPORTED' });
+  await expect(takeOver(older, signal)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  await takeOver(pair.target, signal);
+  expect((await pair.target.put('b', '1')).revision).toBeGreaterThan(revision + 2 ** 30);
 });
 
 test('a target whose first copy is incomplete does not take over', async () => {

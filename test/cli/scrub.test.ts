@@ -2,10 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { nodesToScrub } from '../../src/cli/commands/scrub.js';
-import type { ClientEngine } from '../../src/client/engine/engine.js';
-import type { StreamReader } from '../../src/client/engine/streams.js';
-import { KvorumError, type NodeReport } from '../../src/client/index.js';
-import { scrubNode } from '../../src/client/status/scrub.js';
+import { type NodeReport } from '../../src/client/index.js';
 
 const node = (id: string, more: Partial<NodeReport> = {}): NodeReport => ({
   id,
@@ -32,19 +29,4 @@ test('an unknown or unreachable node is rejected', () => {
   expect(() => nodesToScrub(nodes, 'n9')).toThrow('--node n9 is not a member; the members are n1, n2');
   expect(() => nodesToScrub(nodes, 'n2')).toThrow('node n2 is unreachable');
   expect(() => nodesToScrub(nodes.slice(1), 'n1')).toThrow('no node is reachable: connection refused');
-});
-
-test('a node that does not support scrubbing is reported with advice', async () => {
-  const engine = {
-    nowMs: () => 0,
-    createTimer: () => ({ set: () => undefined, clear: () => undefined }),
-    openStream: (_request: unknown, reader: StreamReader) => {
-      queueMicrotask(() => reader.onEnd(new KvorumError('UNSUPPORTED', 'this node has no such streams')));
-      return { close: () => undefined };
-    },
-  };
-  await expect(scrubNode(engine as unknown as ClientEngine, 'n2', 1_000, () => undefined)).rejects.toMatchObject({
-    code: 'UNSUPPORTED',
-    message: 'node n2 runs a version of kvorum that cannot scrub: upgrade it',
-  });
 });

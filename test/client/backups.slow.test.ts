@@ -186,15 +186,15 @@ test('ends when it is aborted or abandoned, and frees its slot', async () => {
   other.close();
 });
 
-test('skips nodes of an older version, and reports it when all are older', async () => {
-  const { harness, requested } = providers((nodeId) => (nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'UNSUPPORTED'));
+test('skips nodes whose disk fails, and reports it when all do', async () => {
+  const { harness, requested } = providers((nodeId) => (nodeId === 'n3' ? [backupOf([], emptyHeader)] : 'DISK'));
   const backup = await after(harness, openBackup(harness.engine, {}, 10_000));
   expect(backup).toMatchObject({ header: emptyHeader });
   expect(requested.at(-1)).toBe('n3');
-  const old = providers(() => 'UNSUPPORTED');
-  const error = await after(old.harness, openBackup(old.harness.engine, {}, 10_000));
-  expect(codeOf(error)).toBe('UNSUPPORTED');
-  expect([...old.requested].sort()).toEqual(['n1', 'n2', 'n3']);
+  const failing = providers(() => 'DISK');
+  const error = await after(failing.harness, openBackup(failing.harness.engine, {}, 10_000));
+  expect(codeOf(error)).toBe('DISK');
+  expect([...failing.requested].sort()).toEqual(['n1', 'n2', 'n3']);
 });
 
 test('a truncated or malformed backup never passes as complete', async () => {

@@ -137,11 +137,11 @@ describe('an endpoint that is not what it should be', () => {
     expect(await reasonOf(await listen(http))).toMatch(/not a kvorum node/);
   });
 
-  test('a balancer that leads to a follower', async () => {
+  test('a balancer that leads to a follower that cannot reach its leader', async () => {
     const server = await new TinyServer().start();
     closing.push(() => server.stop());
     server.leaderId = 'n2';
-    expect(await reasonOf(server.endpoint)).toMatch(/n1, which follows n2; n2 is not among the endpoints/);
+    expect(await reasonOf(server.endpoint)).toMatch(/n1, which follows n2/);
   });
 });
 

@@ -28,7 +28,7 @@ test('a reachable leader is found in time after any sequence of faults', async (
         [866_217_165],
         // The session's first write is abandoned on a silent leader while later writes wait for it.
         [2_135_672_312],
-        // Writes wait for the cluster time of a frozen leader that runs an older release.
+        // Writes wait for the cluster time of a frozen leader.
         [508_153_623],
       ],
     },

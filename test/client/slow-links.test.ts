@@ -72,7 +72,7 @@ test('a backup times out only after the bytes of a slow message have stopped', a
 test('the cluster time is taken from a pong that arrives after its timeout', () => {
   const world = new FakeWorld();
   let pingCount = 0;
-  const time = new ClusterTime(new EngineContext(world.env, defaultClientLimits), 'n1:1', vi.fn(), () => ++pingCount);
+  const time = new ClusterTime(new EngineContext(world.env, defaultClientLimits), vi.fn(), () => ++pingCount);
   time.recordTime('n1', 5);
   time.invalidate();
   expect(time.clusterTime(world.nowMs)).toBeUndefined();

@@ -16,7 +16,6 @@ test.each([
   const grantedMs: number[] = [];
   const engine = { nowMs: () => nowMs, readClocks: () => ({ nowMs }) } as unknown as ClientEngine;
   const keys = new TtlKeys(engine, {
-    level: { hasTtlLeases: () => Promise.resolve(true), forgetLevel: () => undefined },
     grant: (ttlMs) => Promise.resolve(grantedMs.push(ttlMs)),
     renew: () => Promise.resolve(),
     countKeys: () => Promise.resolve(undefined),
@@ -37,7 +36,6 @@ test('a write that arrives after its TTL and its timeout fails with an error tha
   let nowMs = 0;
   const engine = { nowMs: () => nowMs, readClocks: () => ({ nowMs }) } as unknown as ClientEngine;
   const keys = new TtlKeys(engine, {
-    level: { hasTtlLeases: () => Promise.resolve(true), forgetLevel: () => undefined },
     grant: () => Promise.resolve(1),
     renew: () => Promise.resolve(),
     countKeys: () => Promise.resolve(undefined),

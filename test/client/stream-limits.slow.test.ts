@@ -1,4 +1,4 @@
-// One client with more watches than 1,000, which was the limit of a connection up to 0.7.0.
+// One client with thousands of watches.
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -29,7 +29,7 @@ test('one client runs a task in each of 300 queues', async () => {
   expect(warn).not.toHaveBeenCalled();
 });
 
-test("watches beyond an older node's limit cause one warning, and those within it keep working", async () => {
+test("watches beyond a node's limit cause one warning, and those within it keep working", async () => {
   const { cluster, warn } = await startCluster();
   const open = vi.spyOn(Streams.prototype, 'open');
   const kv = cluster.client();

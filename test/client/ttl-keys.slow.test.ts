@@ -12,14 +12,12 @@ watchUnhandled();
 
 const dayMs = 86_400_000;
 const ttlMsMax = 30 * dayMs;
-const level = { hasTtlLeases: () => Promise.resolve(true), forgetLevel: () => undefined };
 
 /** Shared leases over a clock of the test and a cluster that only notes when each lease ends. */
 function model() {
   const { engine, world } = new Harness();
   const leases: { ttlMs: number; endMs: number }[] = [];
   const shared = new SharedLeases(engine, {
-    level,
     grant: (ttlMs) => Promise.resolve(leases.push({ ttlMs, endMs: world.nowMs + ttlMs })),
     renew: (id) => {
       const lease = leases[id - 1] ?? expect.unreachable();
@@ -38,32 +36,6 @@ function model() {
 }
 
 describe('shared leases', () => {
-  test('follow the format level, when a cluster is upgraded and when it is restored from an older backup', async () => {
-    const { engine, world } = new Harness();
-    const marks: boolean[] = [];
-    let isUpgraded = false;
-    let isRestored = false;
-    const keys = new TtlKeys(engine, {
-      level: { hasTtlLeases: () => Promise.resolve(isUpgraded), forgetLevel: () => void (isUpgraded = false) },
-      grant: (_ttlMs, _timeoutMs, mark) =>
-        mark && isRestored
-          ? Promise.reject(new KvorumError('UNSUPPORTED', 'level 10'))
-          : Promise.resolve(marks.push(mark)),
-      renew: () => expect.unreachable(),
-      countKeys: () => expect.unreachable(),
-    });
-    const write = (ttlMs: number): Promise<number> => {
-      world.nowMs += 1_000;
-      const call = { ttlsMs: [ttlMs], isTransaction: false, timeoutMs: 1_000, signal: undefined };
-      return keys.write({ ...call, addErrorContext: (error) => error }, (leaseOf) => Promise.resolve(leaseOf(ttlMs)));
-    };
-    expect([await write(dayMs), await write(dayMs)]).toEqual([1, 1]);
-    isUpgraded = true;
-    expect([await write(dayMs), await write(dayMs)]).toEqual([2, 2]);
-    isRestored = true;
-    expect([await write(2 * dayMs), isUpgraded, marks]).toEqual([3, false, [false, true, false]]);
-  });
-
   const patterns: [string, number, (random: number, elapsedMs: number) => number][] = [
     ['any TTL', 1_000, (random) => Math.floor(1_000 * (ttlMsMax / 1_000) ** random)],
     ['the longest TTL', 40, () => ttlMsMax],
@@ -141,7 +113,6 @@ describe('shared leases', () => {
   test('a lease is replaced whatever the message of the refusal', async () => {
     let granted = 0;
     const timedKeys = new TtlKeys(new Harness().engine, {
-      level,
       grant: () => Promise.resolve(++granted),
       renew: () => Promise.resolve(),
       countKeys: () => Promise.resolve(undefined),

@@ -4,9 +4,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { z } from 'zod';
-import type { Kvorum, RangeOptions } from '../../src/client/index.js';
+import type { Kvorum, KvorumClient, RangeOptions } from '../../src/client/index.js';
+import { formatLevels } from '../../src/kv/format-level.js';
 import { describeEntry, fingerprint, unpackFixture, type Expected, type ExpectedEntry } from './fixtures.js';
 import { freePorts } from '../ports.js';
+import { probes } from '../upgrade/probes.js';
 import { until } from '../waiting.js';
 import { connectTo, cleanUpAll, runCommand, startCommand, temporaryDirectory } from '../e2e/processes.js';
 
@@ -20,7 +22,7 @@ async function startNodes(
   ids: readonly string[],
   prefix: string,
   flags: readonly string[] = [],
-): Promise<{ kv: Kvorum; endpoints: string[] }> {
+): Promise<{ kv: KvorumClient; endpoints: string[] }> {
   const endpoints = (await freePorts(ids.length)).map((port) => `127.0.0.1:${port}`);
   const members = ids.map((id, at) => ({ id, address: endpoints[at] }));
   const file = `${prefix}nodes.json`;
@@ -74,11 +76,51 @@ test.each(versions)('the data directories of %s open whole', async (version) => 
   expect((await kv.queue('mail').take()).entry.text()).toBe('to Ada');
 });
 
+test.each([
+  ['0.1.0', 6],
+  ['0.4.0', 10],
+])(
+  'the data of %s has the features of format level %i, and the others after kvorum upgrade',
+  async (version, level) => {
+    const cwd = temporaryDirectory();
+    unpackFixture(`data-${version}`, cwd);
+    const { kv, endpoints } = await startNodes(cwd, three, '');
+    const advice = expect.stringContaining('run kvorum upgrade') as unknown;
+    const post = async (path: string, method: string, body: string): Promise<unknown> =>
+      (await fetch(`http://${endpoints[0]}${path}`, { method, body })).json();
+    const expectLevel = async (current: number): Promise<void> => {
+      const isAtLevel = async () => (await kv.status()).nodes.every(({ formatLevel }) => formatLevel === current);
+      await until(isAtLevel, `format level ${current}`);
+      for (const { name, level: needed, request, code } of probes) {
+        if (needed > current)
+          await expect(request(kv), name).rejects.toMatchObject({ code: 'UNSUPPORTED', message: advice });
+        else await (code === undefined ? request(kv) : expect(request(kv), name).rejects.toMatchObject({ code }));
+      }
+      const written = { revision: expect.anything() as unknown };
+      expect(await post('/v1/kv/a', 'PUT', '1')).toMatchObject(written);
+      expect(await post('/v1/kv/a?ttlMs=60000', 'PUT', '1')).toMatchObject(
+        current >= 11 ? written : { code: 'UNSUPPORTED', detail: advice },
+      );
+      expect(await post('/v3/kv/put', 'POST', '{"key":"YQ=="}')).toMatchObject(
+        current >= 9 ? { header: written } : { code: 9, message: advice },
+      );
+      const { code, stderr } = await runCommand(['put', 'a', '1', '--ttl', '1m', '--endpoints', endpoints.join()]);
+      expect([code, stderr]).toEqual(current >= 11 ? [0, ''] : [1, advice]);
+    };
+    await kv.put('a', '1');
+    await expectLevel(level);
+    await kvorum(cwd, 'upgrade', '--yes', '--endpoints', endpoints.join());
+    await expectLevel(formatLevels.max);
+  },
+);
+
 test.each(versions)('the backup of %s restores, and its export imports', async (version) => {
   const cwd = temporaryDirectory();
   const { entries } = unpackFixture(`data-${version}`, cwd);
   const saved = entries.filter(({ modRevision, leaseId }) => modRevision <= 1_037 && leaseId === 0);
-  const restored = await entriesOf((await startNodes(cwd, ['n1'], 'restored-', ['--restore', 'fixture.backup'])).kv);
+  const { kv: restoredKv } = await startNodes(cwd, ['n1'], 'restored-', ['--restore', 'fixture.backup']);
+  const restored = await entriesOf(restoredKv);
+  expect((await restoredKv.status()).nodes).toMatchObject([{ formatLevel: 13 }]);
   const by = (restored[0]?.modRevision ?? 0) - (saved[0]?.modRevision ?? 0);
   expect(by).toBeGreaterThanOrEqual(2 ** 32);
   expect(restored).toEqual(

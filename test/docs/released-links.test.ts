@@ -1,5 +1,5 @@
 // Messages, alerts and charts name pages of the manual, and stay in use long after their release.
-// released-links.txt lists those pages and anchors for all releases. Add to it, and never remove a line.
+// released-links.txt lists the pages and anchors that the previous release or this version names.
 
 import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { expect, test } from 'vitest';

@@ -7,7 +7,8 @@ import { expect } from 'vitest';
 import type { KvorumClient } from '../../src/client/index.js';
 import { makeJoinToken } from '../../src/server/local-data-dir.js';
 import { freePorts } from '../ports.js';
-import { until } from '../waiting.js';
+import { connectOf } from '../upgrade/builds.js';
+import { until, waitTimeoutMs } from '../waiting.js';
 import { untilVoters } from './changing-cluster.js';
 import {
   commandPath,
@@ -25,7 +26,7 @@ export const names = ['n1', 'n2', 'n3'];
 
 export interface OperatedOptions {
   readonly isSecure?: boolean;
-  /** The package whose nodes run. Default: this one. */
+  /** The package whose nodes, commands and clients run. Default: this one. */
   readonly build?: string | undefined;
   readonly settings?: Record<string, unknown>;
 }
@@ -85,8 +86,7 @@ export class OperatedCluster {
   }
 
   launch(name: string, ...flags: string[]): RunningCommand {
-    const program = this.build === undefined ? commandPath : join(this.build, 'bin/kvorum.js');
-    const parts = [program, 'start', '--cluster', 'cluster.json', '--node', name, '--data-dir', name, ...flags];
+    const parts = [this.program, 'start', '--cluster', 'cluster.json', '--node', name, '--data-dir', name, ...flags];
     return startProgram(process.execPath, parts, { cwd: this.directory, environment: this.credentials });
   }
 
@@ -108,7 +108,9 @@ export class OperatedCluster {
 
   run(...parts: string[]): Promise<CommandResult> {
     const environment = { KVORUM_ENDPOINTS: this.endpoints.join(), ...this.credentials };
-    return runCommand(parts, { cwd: this.directory, environment: parts[0] === 'cert' ? {} : environment });
+    const options = { cwd: this.directory, environment: parts[0] === 'cert' ? {} : environment };
+    if (this.build === undefined) return runCommand(parts, options);
+    return startProgram(process.execPath, [this.program, ...parts], options).result;
   }
 
   async must(...parts: string[]): Promise<CommandResult> {
@@ -119,7 +121,10 @@ export class OperatedCluster {
 
   async withClient<T>(use: (client: KvorumClient) => Promise<T>): Promise<T> {
     const { KVORUM_CA: ca, KVORUM_CERT: cert, KVORUM_CERT_KEY: key } = this.credentials;
-    const client = await connectTo(this.endpoints, ca === undefined ? undefined : { ca, cert, key });
+    const tls = ca === undefined ? undefined : { ca, cert, key };
+    const connect = this.build === undefined ? undefined : await connectOf(this.build);
+    const client = await (connect?.({ endpoints: this.endpoints, tls, lazy: true, timeoutMs: waitTimeoutMs }) ??
+      connectTo(this.endpoints, tls));
     try {
       return await use(client);
     } finally {
@@ -174,6 +179,10 @@ export class OperatedCluster {
       await client.put('probe', 'written');
       expect((await client.get('kept'))?.text()).toBe('1');
     });
+  }
+
+  private get program(): string {
+    return this.build === undefined ? commandPath : join(this.build, 'bin/kvorum.js');
   }
 
   private get credentials(): Record<string, string> {

@@ -3,7 +3,7 @@
 
 import { expect } from 'vitest';
 import { formatLevels } from '../../src/kv/format-level.js';
-import { buildOf, releases } from '../upgrade/builds.js';
+import { buildOf, previousRelease, releases } from '../upgrade/builds.js';
 import { freeAddress, names, OperatedCluster, type OperatedOptions } from './operated-cluster.js';
 import type { CommandResult } from './processes.js';
 
@@ -48,7 +48,7 @@ export const procedures = {
     },
   },
   upgrade: {
-    options: async () => ({ build: await buildOf(releases['0.2.0']) }),
+    options: async () => ({ build: await buildOf(releases[previousRelease]) }),
     refusal: /n3/,
     run: async (cluster, isDown) => {
       cluster.build = undefined;

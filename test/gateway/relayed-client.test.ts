@@ -1,15 +1,13 @@
 // Native clients that cannot connect to the leader, as behind a port forward or a load balancer.
 
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ClientEngine } from '../../src/client/engine/engine.js';
 import { formatLevels } from '../../src/kv/format-level.js';
-import { anonymousPrincipal } from '../../src/server/api/caller.js';
-import { Peers } from '../../src/server/peers/peers.js';
 import { testCluster, type TestCluster } from '../../src/testing/cluster/test-cluster.js';
 import { FakeCluster } from '../client/fake-cluster.js';
 import { FakeWorld, type FakeLink, type FakeNode } from '../client/fake-world.js';
 import { putRequest } from '../client/harness.js';
-import { backendOf, followerOf } from './backends.js';
+import { followerOf } from './backends.js';
 
 /** A client that can reach one follower only. */
 function confinedClient(cluster: TestCluster) {
@@ -73,27 +71,6 @@ describe('a client that reaches one follower', () => {
     expect((await kv.get('n'))?.text()).toBe('6');
   });
 
-  test('learns that the leader runs a version without the relay, as does a caller of the backend', async () => {
-    await using cluster = await testCluster();
-    const relayState = vi.spyOn(Peers.prototype, 'relayStateFor').mockReturnValue('unsupported');
-    onTestFinished(() => relayState.mockRestore());
-    const { kv, follower } = confinedClient(cluster);
-    const expected = {
-      code: 'UNAVAILABLE',
-      outcome: 'none',
-      message: expect.stringMatching(/an older version/),
-    };
-    await expect(kv.put('a', '1', { timeoutMs: 1_000 })).rejects.toMatchObject(expected);
-    const beforeMs = cluster.now;
-    const relayed = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) => client.put('a', '1'));
-    await expect(relayed).rejects.toMatchObject(expected);
-    const withTtl = backendOf(cluster, follower).withClient(anonymousPrincipal, (client) =>
-      client.put('a', '1', { ttlMs: 60_000, timeoutMs: 2_000 }),
-    );
-    await expect(withTtl).rejects.toMatchObject(expected);
-    expect(cluster.now - beforeMs).toBeLessThan(1_000);
-  });
-
   test('connects to the leader as soon as it can', async () => {
     await using cluster = await testCluster();
     const { kv, leader } = confinedClient(cluster);
@@ -111,7 +88,8 @@ describe('a client that reaches one follower', () => {
 test('a client behind a load balancer leaves a node that does not reach the leader', () => {
   const world = new FakeWorld(1);
   const cluster = new FakeCluster(world, 3);
-  // These nodes cannot relay, so only the third connection is of use.
+  // The followers know no leader, so only the third connection is of use.
+  for (const node of cluster.nodes) node.isCutOff = node !== cluster.leader;
   const order = [...cluster.nodes.filter((node) => node !== cluster.leader), cluster.leader];
   const targets = new Map<FakeLink, FakeNode | undefined>();
   world.nodes.set('balancer:7401', {

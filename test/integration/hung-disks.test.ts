@@ -1,73 +1,52 @@
-// Hung syncs in real processes, in clusters that mix this version with 0.3.0. It needs Linux and `cc`.
+// Hung syncs in real processes. It needs Linux and `cc`.
 
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { connect } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup, startProgram, temporaryDirectory } from '../e2e/processes.js';
+import { cleanUpAll, connectTo, onCleanup, runCommand, temporaryDirectory } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
-import { buildOf, releases } from '../upgrade/builds.js';
 import { MixedCluster } from '../upgrade/cluster.js';
 import { until } from '../waiting.js';
 import { describeWithProgram } from './programs.js';
 
 afterEach(cleanUpAll);
 
-/** Starts n1, n2 and n3 from these builds. `hang` blocks the syncs of the paths that contain a text. */
-async function startCluster(compiler: string, builds: readonly string[]) {
+/** Starts n1, n2 and n3. `hang` blocks the syncs of the paths that contain a text. */
+async function startCluster(compiler: string) {
   const directory = temporaryDirectory();
   const [library, hangFile] = [join(directory, 'hang-syncs.so'), join(directory, 'hang')];
   execFileSync(compiler, ['-shared', '-fPIC', '-o', library, join(root, 'test/integration/hang-syncs.c'), '-ldl']);
   const cluster = new MixedCluster(await freePorts(3));
   const env = { LD_PRELOAD: library, HANG_FILE: hangFile };
-  const nodes = new Map(cluster.ids.map((id, i) => [id, cluster.start(id, builds[i] ?? root, env)]));
+  const nodes = new Map(cluster.ids.map((id) => [id, cluster.start(id, root, env)]));
   const heal = (): void => rmSync(hangFile, { force: true });
   onCleanup(heal);
   const kv = await connectTo(cluster.endpoints);
   await kv.put('a', '1');
-  const checkRollout = (build: string, endpoints = cluster.endpoints) => {
-    const flags = ['member', 'check-rollout', '--endpoints', endpoints.join(), '--timeout', '10s'];
-    return startProgram(process.execPath, [join(build, 'bin/kvorum.js'), ...flags]).result;
-  };
+  const checkRollout = () =>
+    runCommand(['member', 'check-rollout', '--endpoints', cluster.endpoints.join(), '--timeout', '10s']);
   return { cluster, nodes, kv, env, heal, checkRollout, hang: (part: string) => writeFileSync(hangFile, part) };
 }
 
 describe.runIf(process.platform === 'linux')('on Linux', () => {
   describeWithProgram('cc', 'with hung syncs', (compiler) => {
-    test('a hung log refuses the rollout under a leader of either version, whichever version hangs', async () => {
-      const earlier = await buildOf(releases['0.3.0']);
-      const { cluster, nodes, kv, hang, heal, checkRollout } = await startCluster(compiler, [earlier, earlier, root]);
-      const isHealthy = async (): Promise<boolean> => (await checkRollout(root)).code === 0;
-      for (const [leader, sick] of [
-        ['n1', 'n2'],
-        ['n1', 'n3'],
-        ['n3', 'n1'],
-      ] as const) {
-        await kv.members.transfer(leader);
-        await until(isHealthy, `a healthy cluster under ${leader}`);
-        hang(`/${sick}/`);
-        // Only a leader of this version logs an entry of its own.
-        if (leader !== 'n3') await kv.put('a', '2');
-        const refusal = await checkRollout(root);
-        expect([refusal.code, refusal.stderr]).toEqual([5, expect.stringContaining(`repair or replace ${sick} first`)]);
-        await until(async () => (await kv.status()).unavailable?.includes(sick), `${sick} to be unavailable`);
-        if (leader === 'n3') expect((await checkRollout(earlier)).code).toBe(5);
-        heal();
-      }
-      // The request for a probe is not relayed to a leader that cannot decode it.
-      await until(isHealthy, 'a healthy cluster');
+    test('a hung log refuses the rollout, even if the cluster is idle', async () => {
+      const { kv, hang, heal, checkRollout } = await startCluster(compiler);
+      const isHealthy = async (): Promise<boolean> => (await checkRollout()).code === 0;
       await kv.members.transfer('n1');
-      const relayed = await connect({ endpoints: cluster.endpoints.slice(2), endpointsOnly: true });
-      onCleanup(() => relayed.close());
-      expect(await relayed.members.listAfterProbe({})).toHaveLength(3);
-      for (const node of nodes.values()) expect(node.stderr()).not.toContain('PROTOCOL');
+      await until(isHealthy, 'a healthy cluster');
+      hang('/n2/');
+      const refusal = await checkRollout();
+      expect([refusal.code, refusal.stderr]).toEqual([5, expect.stringContaining('repair or replace n2 first')]);
+      await until(async () => (await kv.status()).unavailable?.includes('n2'), 'n2 to be unavailable');
+      heal();
+      await until(isHealthy, 'the cluster to recover');
     });
 
-    test('a leader with a hung store hands over to a member of 0.3.0, and ends on SIGTERM while the sync hangs', async () => {
-      const earlier = await buildOf(releases['0.3.0']);
-      const { nodes, kv, hang } = await startCluster(compiler, [earlier, earlier, root]);
+    test('a leader with a hung store hands over, and ends on SIGTERM while the sync hangs', async () => {
+      const { nodes, kv, hang } = await startCluster(compiler);
       const node = nodes.get('n3') ?? expect.fail();
       await kv.members.transfer('n3');
       hang('/n3/db');
@@ -81,7 +60,7 @@ describe.runIf(process.platform === 'linux')('on Linux', () => {
     });
 
     test('a node that starts on a hung disk says so, and ends on SIGTERM', async () => {
-      const { cluster, env, hang } = await startCluster(compiler, []);
+      const { cluster, env, hang } = await startCluster(compiler);
       await cluster.stop('n3');
       hang('/n3/');
       const node = cluster.start('n3', root, env);

@@ -205,7 +205,7 @@ class RandomRun {
     const peer = prng.pick(this.nodeIds);
     const rng = prng.integer(0, 9);
     // No measurement, however wrong, may affect safety.
-    const timing = { roundTripMsMax: rng ** 4, unyieldingVoters: rng % 2 === 0 ? [peer] : [] };
+    const timing = { roundTripMsMax: rng ** 4 };
     this.input(nodeId, { kind: 'voterTiming', timing });
     if (rng < 4) this.input(nodeId, { kind: 'peerDown', peer });
     else if (rng < 8) this.input(nodeId, { kind: 'peerUp', peer });

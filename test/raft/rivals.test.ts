@@ -19,8 +19,8 @@ function led(size = 3, options: Partial<ClusterOptions> = {}): VirtualCluster {
   return cluster;
 }
 
-function setTiming(cluster: VirtualCluster, nodeId: NodeId, roundTripMsMax: number, ...unyieldingVoters: NodeId[]) {
-  cluster.step(nodeId, { kind: 'voterTiming', timing: { roundTripMsMax, unyieldingVoters } });
+function setTiming(cluster: VirtualCluster, nodeId: NodeId, roundTripMsMax: number) {
+  cluster.step(nodeId, { kind: 'voterTiming', timing: { roundTripMsMax } });
 }
 
 /** Kills n1. These members notice it and send their pre-votes before any message arrives. */
@@ -61,15 +61,6 @@ describe('pre-votes that cross', () => {
     startTogether(cluster, 'n5', 'n2', 'n3', 'n4');
     cluster.stabilize();
     expect(cluster.leader).toMatchObject({ nodeId: 'n5', currentTerm: 2 });
-  });
-
-  test('make a member yield to one of an older release, whatever its id', () => {
-    const cluster = led();
-    setTiming(cluster, 'n2', roundTripMs, 'n3');
-    startTogether(cluster, 'n2');
-    receive(cluster, preVoteOfN3);
-    expect(cluster.raft('n2').role).toBe('follower');
-    expectRivalWait(cluster);
   });
 });
 

@@ -62,36 +62,31 @@ describe('a copy at new addresses', () => {
     await expectOnlyListed(copy, dialed);
   });
 
-  test.each(variants('current', '0.2.0'))(
-    'that keeps an address of the %s original sends no client there',
-    async (release) => {
-      const original = await OperatedCluster.begin(
-        release === '0.2.0' ? { build: await buildOf(releases[release]) } : {},
-      );
-      const copy = await original.copy();
-      const [kept = '', own = ''] = [original.listed.get('n3'), copy.listed.get('n3')];
-      copy.list('n3', kept);
-      await original.startAll();
-      await original.untilVoters();
-      await copy.startAll(['n1', 'n2']);
-      for (const name of ['n1', 'n2']) await copy.untilLogs(name, 'memberUnconfirmed');
-      const endpoints = ['--endpoints', copy.listed.get('n1') ?? ''];
-      await copy.must('put', 'staging', '1', ...endpoints);
-      const status = await copy.must('status', ...endpoints);
-      expect(status.stdout).toContain(`node n3 at ${kept} is not advertised to clients`);
-      expect(status.stdout).not.toMatch(/^n3 /m);
-      await original.untilVoters();
-      expect(await original.withClient((client) => client.get('staging'))).toBeUndefined();
+  test('that keeps an address of the original sends no client there', async () => {
+    const original = await OperatedCluster.begin();
+    const copy = await original.copy();
+    const [kept = '', own = ''] = [original.listed.get('n3'), copy.listed.get('n3')];
+    copy.list('n3', kept);
+    await original.startAll();
+    await original.untilVoters();
+    await copy.startAll(['n1', 'n2']);
+    for (const name of ['n1', 'n2']) await copy.untilLogs(name, 'memberUnconfirmed');
+    const endpoints = ['--endpoints', copy.listed.get('n1') ?? ''];
+    await copy.must('put', 'staging', '1', ...endpoints);
+    const status = await copy.must('status', ...endpoints);
+    expect(status.stdout).toContain(`node n3 at ${kept} is not advertised to clients`);
+    expect(status.stdout).not.toMatch(/^n3 /m);
+    await original.untilVoters();
+    expect(await original.withClient((client) => client.get('staging'))).toBeUndefined();
 
-      await copy.stop('n1', 'n2');
-      copy.list('n3', own);
-      await copy.startAll();
-      await copy.untilVoters();
-      expect((await copy.must('status', ...endpoints)).stdout).toContain(own);
-      const both = await copy.run('status', '--endpoints', [original.endpoints[0], copy.listed.get('n2')].join());
-      expect([both.code, both.stderr]).toEqual([10, expect.stringContaining('two copies of one cluster')]);
-    },
-  );
+    await copy.stop('n1', 'n2');
+    copy.list('n3', own);
+    await copy.startAll();
+    await copy.untilVoters();
+    expect((await copy.must('status', ...endpoints)).stdout).toContain(own);
+    const both = await copy.run('status', '--endpoints', [original.endpoints[0], copy.listed.get('n2')].join());
+    expect([both.code, both.stderr]).toEqual([10, expect.stringContaining('two copies of one cluster')]);
+  });
 
   test('of two members never dials the third, and adds no node that would', async () => {
     const original = await OperatedCluster.begin();

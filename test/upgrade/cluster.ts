@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startDelayingProxy } from '../../src/local/peer-proxies.js';
-import { commandPath, onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
+import { onCleanup, startProgram, temporaryDirectory, type RunningCommand } from '../e2e/processes.js';
 
 export class MixedCluster {
   readonly endpoints: readonly string[];
@@ -39,12 +39,7 @@ export class MixedCluster {
     const flags = ['--cluster', this.file, '--node', id, '--data-dir', join(this.directory, id)];
     const listenAddress = `127.0.0.1:${this.ports[this.ids.indexOf(id)]}`;
     if (!this.endpoints.includes(listenAddress)) flags.push('--listen', listenAddress);
-    // A node of 0.4.0 to 0.6.0 can end with SIGKILL if its exit takes over a second. Saving the compile cache of its
-    // unbundled modules takes that long on a busy machine.
-    const program = join(build, 'bin/kvorum.js');
-    const cacheSetting = program === commandPath ? {} : { NODE_DISABLE_COMPILE_CACHE: '1' };
-    const options = { environment: { ...cacheSetting, ...environment } };
-    const node = startProgram(process.execPath, [program, 'start', ...flags], options);
+    const node = startProgram(process.execPath, [join(build, 'bin/kvorum.js'), 'start', ...flags], { environment });
     this.nodes.set(id, node);
     return node;
   }

@@ -3,10 +3,9 @@
 
 import assert from 'node:assert/strict';
 import type { KvorumClient } from '../../src/client/index.js';
-import { levelRecheckMs } from '../../src/client/leases/lease-times.js';
 import { dryRunRestore } from '../../src/server/backup/dry-run.js';
 import { temporaryDirectory } from '../e2e/processes.js';
-import { AbortWait, aWhile, until } from '../waiting.js';
+import { AbortWait, until } from '../waiting.js';
 
 const prefix = 'expiring/';
 const shortTtlMs = 2_000;
@@ -15,7 +14,6 @@ const longTtlMs = 86_400_000;
 export class ExpiringKeys {
   private readonly oldClient: KvorumClient;
   private readonly newClient: KvorumClient;
-  /** The nodes that serve the HTTP API throughout. */
   private readonly httpEndpoints: readonly string[];
   private readonly written: { readonly key: string; readonly ttlMs: number; readonly dueMs: number }[] = [];
 
@@ -35,10 +33,7 @@ export class ExpiringKeys {
     await this.checkNoneIsEarly();
   }
 
-  /** Call it once the format level is raised. `hadTtlLeases` is true if the earlier build has TTL leases too. */
-  async verify(hadTtlLeases: boolean): Promise<void> {
-    // This is the documented time after which every client has noticed the new level.
-    await aWhile(levelRecheckMs + 10);
+  async verify(): Promise<void> {
     await this.write();
     const long = this.written.filter(({ ttlMs }) => ttlMs === longTtlMs);
     await until(async () => (await this.checkNoneIsEarly()) === long.length, 'the short TTLs to end');
@@ -51,7 +46,7 @@ export class ExpiringKeys {
       await this.oldClient.backup({ currentOnly: true }),
       temporaryDirectory(),
     );
-    assert.equal(leasedKeyCounts.keptKeys, hadTtlLeases ? long.length : 1 + this.httpEndpoints.length);
+    assert.equal(leasedKeyCounts.keptKeys, long.length);
   }
 
   private async add(ttlMs: number, put: (key: string) => Promise<unknown>): Promise<void> {

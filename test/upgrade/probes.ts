@@ -65,6 +65,7 @@ export const probes: readonly Probe[] = [
     level: commandLevels.etcdOption,
     request: (kv) => kv.put(largeKey, allowLargeValue(new Uint8Array(kvLimits.largeValueBytesMax))),
   },
+  { name: 'put with a TTL', level: commandLevels.ttlLease, request: (kv) => kv.put('hit', '1', { ttlMs: 60_000 }) },
   {
     name: 'increment step with a TTL',
     level: commandLevels.ttlLease,

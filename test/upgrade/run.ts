@@ -1,4 +1,4 @@
-// npm run upgrade -- <commit>: runs the rolling upgrade from any earlier commit, and exits with 0 if it passes.
+// npm run upgrade -- <commit>: runs the rolling upgrade from any commit since the previous release, and exits with 0 if it passes.
 
 import { cleanUpAll } from '../e2e/processes.js';
 import { buildOf } from './builds.js';

@@ -1,22 +1,21 @@
-// Snapshots between this version and 0.3.0, which closes the link on a third unacknowledged chunk and on a cursor
-// that announces a window.
+// Snapshots between this version and the previous release.
 
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { DistantMember } from '../server/snapshots/distant-member.js';
 import { agreedStatus, cleanUpAll, untilAllCaughtUp } from '../e2e/processes.js';
-import { buildOf, releases } from './builds.js';
+import { buildOf, previousRelease, releases } from './builds.js';
 
 afterEach(cleanUpAll);
 
 test.each([
   { side: 'receiver', oldNodes: ['n3'] },
   { side: 'sender', oldNodes: ['n1', 'n2'] },
-])('a snapshot is installed over a long link if the $side runs 0.3.0', async ({ oldNodes }) => {
-  const commandPath = join(await buildOf(releases['0.3.0']), 'bin/kvorum.js');
+])('a snapshot is installed over a long link if the $side runs the previous release', async ({ oldNodes }) => {
+  const commandPath = join(await buildOf(releases[previousRelease]), 'bin/kvorum.js');
   const member = await DistantMember.start({
-    // With small chunks, a sender that ignored the limit would get far ahead of the receiver's disk.
+    // With small chunks, the transfer needs its window.
     chunkBytes: 16_384,
     adjustLaunch: (nodeId, launch) => (oldNodes.includes(nodeId) ? { ...launch, commandPath } : launch),
   });
@@ -29,6 +28,6 @@ test.each([
   expect(member.events.filter(({ code }) => code === 'PROTOCOL')).toEqual([]);
   await untilAllCaughtUp(cluster, client);
   const { nodes } = await agreedStatus(client);
-  expect(nodes.filter(({ version }) => version === '0.3.0').map(({ id }) => id)).toEqual(oldNodes);
+  expect(nodes.filter(({ version }) => version === previousRelease).map(({ id }) => id)).toEqual(oldNodes);
   expect(new Set(nodes.map(({ stateHash }) => stateHash)).size).toBe(1);
 });

@@ -1,13 +1,12 @@
-// The status of a cluster that mixes this version with 0.3.0, which knows neither priorities nor `kvorum top`, or with
-// 0.8.0, whose warnings have no kinds.
+// The status of a cluster that mixes this version with the previous release, which asks only for what a hello announces.
 
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterStatus, NodeReport } from '../../src/client/index.js';
 import { root } from '../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup, runCommand } from '../e2e/processes.js';
+import { cleanUpAll, connectTo, onCleanup } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
-import { buildOf, connectOf, releases } from './builds.js';
+import { buildOf, connectOf, previousRelease, releases } from './builds.js';
 import { MixedCluster } from './cluster.js';
 
 afterEach(cleanUpAll);
@@ -25,8 +24,8 @@ async function readAllReports(read: () => Promise<ClusterStatus>): Promise<NodeR
   return reports.toSorted((a, b) => a.id.localeCompare(b.id));
 }
 
-test('clients and members of both versions get the status of every member', async () => {
-  const earlier = await buildOf(releases['0.3.0']);
+test('clients and members of both versions get the whole status of every member', async () => {
+  const earlier = await buildOf(releases[previousRelease]);
   const cluster = new MixedCluster(await freePorts(3));
   const { endpoints } = cluster;
   const nodes = [
@@ -37,36 +36,14 @@ test('clients and members of both versions get the status of every member', asyn
   const kv = await connectTo(endpoints);
   const kvEarlier = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
   onCleanup(() => kvEarlier.close());
-  const readPriorities = async (read: () => Promise<ClusterStatus>): Promise<(number | undefined)[]> =>
-    (await readAllReports(read)).map(({ priority }) => priority);
-  const none = [undefined, undefined, undefined];
-  expect(await readPriorities(() => kv.status())).toEqual([undefined, 2, 0]);
-  expect(await readPriorities(() => fetchStatus(endpoints[2]))).toEqual([undefined, 2, 0]);
-  expect(await readPriorities(() => kvEarlier.status())).toEqual(none);
-  expect(await readPriorities(() => fetchStatus(endpoints[0]))).toEqual(none);
-  // The older member is named, whether it is asked directly or through another member.
-  const coverages = [
-    async () => (await runCommand(['top', '--json', '--interval', '100ms', '--endpoints', endpoints.join()])).stdout,
-    async () => (await fetch(`http://${endpoints[2]}/v1/usage?windowMs=100`)).text(),
-  ];
-  for (const read of coverages)
-    await until(async () => /"n1","state":"tooOld".*"n2","state":"counted"/.test(await read()), 'the usage');
-  for (const node of nodes) expect(node.stderr()).not.toContain('PROTOCOL');
-});
-
-test('only members and clients that know the kinds of warnings exchange them', async () => {
-  const earlier = await buildOf(releases['0.8.0']);
-  const cluster = new MixedCluster(await freePorts(3));
-  const { endpoints } = cluster;
-  const nodes = [cluster.start('n1', earlier), cluster.start('n2', root), cluster.start('n3', root)];
-  const kv = await connectTo(endpoints);
-  const kvEarlier = await (await connectOf(earlier))({ endpoints, timeoutMs: waitTimeoutMs });
-  onCleanup(() => kvEarlier.close());
-  const readListing = async (read: () => Promise<ClusterStatus>): Promise<string[]> =>
-    (await readAllReports(read)).filter(({ warnings }) => warnings !== undefined).map(({ id }) => id);
-  expect(await readListing(() => kv.status())).toEqual(['n2', 'n3']);
-  expect(await readListing(() => fetchStatus(endpoints[2]))).toEqual(['n2', 'n3']);
-  expect(await readListing(() => kvEarlier.status())).toEqual([]);
-  expect(await readListing(() => fetchStatus(endpoints[0]))).toEqual([]);
+  const readers = [kv, kvEarlier].map((client) => () => client.status());
+  for (const read of [...readers, ...endpoints.map((address) => () => fetchStatus(address))]) {
+    const reports = await readAllReports(read);
+    expect(reports).toMatchObject([0, 2, 0].map((priority) => ({ priority, warnings: expect.any(Array) as unknown })));
+  }
+  for (const address of endpoints) {
+    const readUsage = async (): Promise<string> => (await fetch(`http://${address}/v1/usage?windowMs=100`)).text();
+    await until(async () => (await readUsage()).match(/"state":"counted"/g)?.length === 3, 'the usage of all members');
+  }
   for (const node of nodes) expect(node.stderr()).not.toContain('PROTOCOL');
 });

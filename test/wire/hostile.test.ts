@@ -232,7 +232,7 @@ describe('a hello', async () => {
     expect(thrownErrorIfAny(() => decode(newer))).toMatchObject({
       code: 'PROTOCOL',
       message:
-        'malformed message: frame 0: the other side speaks protocol versions 5 .. 8, ' + `${own}; upgrade this one`,
+        'malformed message: frame 0: the other side speaks protocol versions 6 .. 9, ' + `${own}; upgrade this one`,
     });
     const older = packValue([[1, 1, 2, 0, text, 'more']]);
     expect(thrownErrorIfAny(() => decode(older))?.message).toContain(

@@ -119,7 +119,7 @@ initialAccess:
   # secret too: joins and the upgrade check connect as that user.
   secretName: ''
 
-# The priorities for leadership by pod number, 0 to 1000. [1, 2] prefers pod 1, then pod 0. It needs image 0.4.0 or later.
+# The priorities for leadership by pod number, 0 to 1000. [1, 2] prefers pod 1, then pod 0.
 leaderPriorities: []
 
 # A NetworkPolicy that admits only the chart's own pods and these clients to the API.

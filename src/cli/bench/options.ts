@@ -114,10 +114,7 @@ export function checkBenchFlags(flags: BenchFlags): void {
   }
 }
 
-/**
- * A warning for each given option that the run does not use. They are not errors, because release 0.1.0
- * accepts these options.
- */
+/** A warning for each given option that the run does not use. */
 export function unusedOptionWarnings(command: Command): string[] {
   const unused = unusedFlags(command.opts<BenchFlags>());
   return command.options.flatMap((option) => {

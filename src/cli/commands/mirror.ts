@@ -178,11 +178,6 @@ const stateLabels = { catchingUp: ', catching up', stalled: ', stalled', ended: 
 
 function describeProgress(progress: MirrorModule.MirrorProgress | undefined): string {
   if (progress === undefined) return 'at the beginning';
-  if (progress.skipped === 0) return describePosition(progress);
-  return `${describePosition(progress)}; skipped ${progress.skipped} keys with a TTL, which need format level 11 in the target`;
-}
-
-function describePosition(progress: MirrorModule.MirrorProgress): string {
   const { phase, revision, written, state, lagMs, trouble } = progress;
   if (trouble !== undefined) return `at revision ${revision} of the source: ${trouble}`;
   if (phase === 'copying') return `while copying revision ${revision} of the source, ${written} keys written`;

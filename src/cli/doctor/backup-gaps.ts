@@ -26,7 +26,7 @@ export function findBackupGapProblems(nodes: readonly NodeObservation[]): Proble
   return problems.map((problem) => ({ ...problem, advisory: true }));
 }
 
-/** Returns `undefined` if no node has the metric, as those of releases before 0.4.0 do not. */
+/** Returns `undefined` if no node has the metric. */
 function smallestDurationMs(nodes: readonly NodeObservation[], name: string): number | undefined {
   const values = nodes.map(({ metrics }) => metrics?.value(name) ?? NaN).filter(Number.isFinite);
   return values.length === 0 ? undefined : Math.round(1_000 * Math.min(...values));

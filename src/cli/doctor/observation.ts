@@ -53,9 +53,11 @@ export async function observeCluster(
   const status = await client.status({ timeoutMs: deadline.leftMs });
   const timeoutMs = deadline.leftMs;
   const options = { ...httpOptions, timeoutMs };
+  // If no node responds, all members are assumed to vote.
+  const voters = status.voters ?? status.nodes.map(({ id }) => id);
   if (status.nodes.every(({ reachable }) => !reachable)) {
     const nodes = await Promise.all(status.nodes.map((node) => observeUnreachable(node, options)));
-    return { status, nodes, voters: await fetchVoters(client, status, timeoutMs), writeProbe: { writeCount: 0 } };
+    return { status, nodes, voters, writeProbe: { writeCount: 0 } };
   }
   const links = status.nodes.map((node) => ({ node, http: new NodeHttpClient(node.address, options) }));
   try {
@@ -65,9 +67,8 @@ export async function observeCluster(
     );
     const probing =
       mayProbe && status.leader !== undefined ? sendProbeWrites(client, timeoutMs) : Promise.resolve({ writeCount: 0 });
-    const [writeProbe, voters, nodes] = await Promise.all([
+    const [writeProbe, nodes] = await Promise.all([
       probing,
-      fetchVoters(client, status, timeoutMs),
       Promise.all(started.map(({ node, http }) => measureNode(node, http, probing))),
     ]);
     return { status, nodes, voters, writeProbe };
@@ -161,16 +162,4 @@ async function repeatMeasurement(action: () => Promise<void>): Promise<void> {
     await action();
     await sleep(sampleIntervalMs);
   } while (performance.now() < endMs);
-}
-
-/** Older nodes do not report the voters in their status. Without a quorum, all members are assumed to vote. */
-async function fetchVoters(
-  client: KvorumClient,
-  { voters, leader, nodes }: ClusterStatus,
-  timeoutMs: number,
-): Promise<readonly string[]> {
-  if (voters !== undefined) return voters;
-  const members = leader === undefined ? undefined : await client.members.list({ timeoutMs }).catch(() => undefined);
-  if (members === undefined) return nodes.map(({ id }) => id);
-  return members.filter(({ role }) => role !== 'learner' && role !== 'newcomer').map(({ id }) => id);
 }

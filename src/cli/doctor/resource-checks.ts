@@ -66,7 +66,7 @@ export function checkFsync({ nodes, writeProbe }: ClusterObservation): CheckResu
     // A single test write proves nothing, because it may have ended after the node cached its metrics.
     if (recent.count === 0 && writeProbe.writeCount > 1 && state === 'running') {
       const starvation = describeCpuStarvation(metrics, meanSyncMsCritical);
-      // A stalled disk would have a pending call. Older releases do not report one.
+      // A stalled disk would have a pending call.
       const isDiskIdle = metrics.value('kvorum_storage_call_pending_seconds') === 0;
       const [cause, advice] =
         starvation !== undefined

@@ -6,7 +6,7 @@ import { listMemberLinks, type MemberLink } from '../member-links.js';
 import type { ClusterObservation } from './observation.js';
 import { checkEachNode, warningProblem, type CheckResult, type Problem } from './results.js';
 
-/** The default of `raft.electionTimeoutMsMin`, for older nodes, which do not export the setting. */
+/** The default of `raft.electionTimeoutMsMin`, for nodes whose metrics cannot be read. */
 const defaultElectionTimeoutMs = 1_000;
 /** The advised election timeout, in round trips. */
 const advisedRoundTrips = 10;

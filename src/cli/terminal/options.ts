@@ -312,7 +312,7 @@ export async function readStdin(): Promise<Uint8Array> {
   return Buffer.concat(parts);
 }
 
-/** An option that also accepts `alias`. Help lists it under `flags`, as earlier releases did, and names the alias. */
+/** An option that also accepts `alias`. Help lists it under `flags`, and names the alias. */
 export function aliasedOption(flags: string, alias: string, description: string): Option {
   const option = new Option(`${alias}, ${flags}`, `${description}; also ${alias}`);
   option.flags = flags;

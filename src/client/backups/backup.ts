@@ -30,7 +30,7 @@ const retryMsMax = 500;
  */
 const hedgeDelayMsMax = 2_000;
 /** Errors that concern only the node that returns them. */
-const nodeErrorCodes: ReadonlySet<string> = new Set(['UNSUPPORTED', 'DISK', 'CORRUPT']);
+const nodeErrorCodes: ReadonlySet<string> = new Set(['DISK', 'CORRUPT']);
 
 /** The nodes on which a client's backups have broken off since its last complete one. The next backup asks them last. */
 const interruptedNodesByEngine = new WeakMap<ClientEngine, ReadonlySet<string>>();

@@ -32,10 +32,7 @@ export class MembersClient implements Members {
     return toClusterMembers(await this.#calls.list(given));
   }
 
-  /**
-   * @internal Like `list`, but the leader first tests whether the voters store and apply a new entry. A leader of
-   * release 0.3.0 or older skips the test.
-   */
+  /** @internal Like `list`, but the leader first tests whether the voters store and apply a new entry. */
   async listAfterProbe(options: CallOptions): Promise<readonly ClusterMember[]> {
     return toClusterMembers(await this.#calls.list(options, true));
   }

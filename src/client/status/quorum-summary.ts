@@ -2,10 +2,9 @@
 
 import type { StatusResponse } from '../../wire/clients/responses.js';
 import type { NodeHealth } from '../../wire/clients/status.js';
-import { findShortageKind, listWarnings, type SpaceFields } from './older-warnings.js';
 import type { ClusterStatus } from '../options.js';
 
-export interface NodeHealthReport extends Pick<StatusResponse, 'status' | 'warnings' | 'spaceShortageKind'> {
+export interface NodeHealthReport extends Pick<StatusResponse, 'status' | 'spaceShortageKind'> {
   readonly health: NodeHealth;
 }
 
@@ -13,12 +12,9 @@ type Member = NodeHealth['members'][number];
 
 /**
  * Quorum information from the best-informed node: in the highest term, the leader, or else a node with a quorum.
- * What a member reports of itself counts too, because a leader of release 0.3.0 knows only who responds.
+ * What a member reports of itself counts too, because the leader may not have heard of it yet.
  */
-export function summarizeQuorum(
-  views: readonly NodeHealthReport[],
-  leader: string | undefined,
-): Partial<ClusterStatus> {
+export function summarizeQuorum(views: readonly NodeHealthReport[]): Partial<ClusterStatus> {
   const [best] = [...views].sort(
     (one, other) =>
       other.status.term - one.status.term ||
@@ -28,14 +24,9 @@ export function summarizeQuorum(
   );
   if (best === undefined) return {};
   const { members, hasQuorum, failuresTolerated } = best.health;
-  // The leader runs an older version that reports no health, and the best-informed node is cut off from the
-  // leader. That node's view does not describe the cluster.
-  if (leader !== undefined && leader !== best.status.nodeId && !hasQuorum) return {};
   const ownViewOf = ({ nodeId }: Member): NodeHealthReport[] => views.filter(({ status }) => status.nodeId === nodeId);
   const isAvailable = (member: Member): boolean => member.isAvailable && !ownViewOf(member).some(reportsOwnFault);
-  const isDependable = (member: Member): boolean =>
-    isAvailable(member) &&
-    !ownViewOf(member).some(({ health, spaceShortageKind }) => isShortOfSpace({ ...health, spaceShortageKind }));
+  const isDependable = (member: Member): boolean => isAvailable(member) && !ownViewOf(member).some(isShortOfSpace);
   const idsOf = (some: readonly Member[]): string[] => some.map(({ nodeId }) => nodeId);
   const learners = members.filter(({ role }) => role === 'learner' || role === 'newcomer');
   const notJoined = new Set(views.flatMap(({ health }) => health.notJoined));
@@ -53,14 +44,12 @@ export function summarizeQuorum(
  * Whether the node's disk or log is nearly full. The store quota does not count: it is the same on every member, so
  * it does not make a failure more likely. A node that is short of both reports its disk.
  */
-export function isShortOfSpace(node: SpaceFields): boolean {
-  return findShortageKind(node) === 'disk';
+export function isShortOfSpace(node: Pick<StatusResponse, 'spaceShortageKind'>): boolean {
+  return node.spaceShortageKind === 'disk';
 }
 
-/** Release 0.3.0 counts itself as available while its log hangs, and reports the hang only in a warning. */
-function reportsOwnFault({ status: { nodeId, trouble }, health, warnings }: NodeHealthReport): boolean {
-  const own = health.members.find((member) => member.nodeId === nodeId);
-  return own?.isAvailable === false || listWarnings({ warnings, trouble }).some(({ kind }) => kind === 'hungDisk');
+function reportsOwnFault({ status, health }: NodeHealthReport): boolean {
+  return health.members.some(({ nodeId, isAvailable }) => nodeId === status.nodeId && !isAvailable);
 }
 
 /** The voters that count, beyond a majority. During a change, both the old and the new voters need one. */

@@ -13,8 +13,8 @@ export const scrubMethod = Symbol('scrub');
 const streamCreditBytes = 65_536;
 
 /**
- * Resolves with the last report, whose state is `intact` or `corrupt`. Rejects with UNSUPPORTED when the node
- * cannot scrub, with TIMEOUT when it is silent for `timeoutMs`, and with UNAVAILABLE or CLOSED.
+ * Resolves with the last report, whose state is `intact` or `corrupt`. Rejects with TIMEOUT when the node
+ * is silent for `timeoutMs`, and with UNAVAILABLE or CLOSED.
  */
 export function scrubNode(
   engine: ClientEngine,
@@ -41,15 +41,11 @@ export function scrubNode(
     };
     const stream = engine.openStream(
       { topic: scrubTopic, argument: new Uint8Array(), creditBytes: streamCreditBytes, nodeId },
-      { data, onEnd: (error) => end(scrubError(nodeId, error)) },
+      {
+        data,
+        onEnd: (error) => end(error ?? new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`)),
+      },
     );
     idleTimeout.set(engine.nowMs() + timeoutMs);
   });
-}
-
-function scrubError(nodeId: string, cause: KvorumError | undefined): KvorumError {
-  if (cause === undefined) return new KvorumError('PROTOCOL', `node ${nodeId} ended the scrub without a result`);
-  if (cause.code !== 'UNSUPPORTED') return cause;
-  const message = `node ${nodeId} runs a version of kvorum that cannot scrub: upgrade it`;
-  return new KvorumError('UNSUPPORTED', message, { cause });
 }

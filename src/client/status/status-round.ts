@@ -122,8 +122,7 @@ export class StatusRound {
   /** Whether a node reports a quorum, or a majority of the voters has responded. */
   private get hasVerdict(): boolean {
     return [...this.responsesByNode.values()].some(({ health }) => {
-      // Release 0.1.0 reports no health.
-      if (health === undefined) return this.responsesByNode.size > this.engine.nodes().length / 2;
+      if (health === undefined) return false;
       const voters = health.members.filter(({ role }) => role !== 'learner' && role !== 'newcomer');
       const responding = voters.filter(({ nodeId }) => this.responsesByNode.has(nodeId));
       return health.hasQuorum || responding.length > voters.length / 2;
@@ -134,7 +133,7 @@ export class StatusRound {
     const views = [...this.responsesByNode.values()].flatMap(({ health, ...response }) =>
       health ? [{ ...response, health }] : [],
     );
-    return nodeId !== undefined && summarizeQuorum(views, undefined).unavailable?.includes(nodeId) === false;
+    return nodeId !== undefined && summarizeQuorum(views).unavailable?.includes(nodeId) === false;
   }
 
   private silenceError(address: string, pendingLookup: string | undefined): KvorumError {

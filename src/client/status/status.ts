@@ -52,7 +52,7 @@ export async function readStatus(
     term,
     ...(principal === undefined ? {} : { principal }),
     nodes,
-    ...summarizeQuorum(views, leader),
+    ...summarizeQuorum(views),
   };
 }
 

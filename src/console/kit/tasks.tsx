@@ -26,7 +26,7 @@ import { BlockerDescription, Pager, TaskActions, WaitDescription } from './parts
 
 interface TaskList {
   readonly counts: Readonly<Record<string, number>>;
-  /** How many of the ready, delayed and running tasks are stuck. A node of 0.3.0 leaves it out. */
+  /** How many of the ready, delayed and running tasks are stuck. */
   readonly stuck?: Readonly<Partial<Record<TaskTab, number>>> & { readonly isTruncated: boolean };
   readonly overdue?: readonly { readonly id: string; readonly sinceMs: number }[];
   readonly tasks: readonly Task[];

@@ -1,5 +1,4 @@
-// Encodes the TTL leases of a backup. They are in the header, and not in
-// frames of their own, so that clients of earlier releases can still save and verify the backups of a newer cluster.
+// Encodes the TTL leases of a backup. They are in its header.
 //
 //   lease:  u56 id, u32 ttlMs, u32 remainingMs, big-endian, as 20 characters of base64
 //

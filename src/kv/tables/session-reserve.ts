@@ -7,7 +7,7 @@ import { usesSlot, type ClientCommand, type SessionId } from '../commands.js';
 export const sessionReservePercents = { leases: 20, gateway: 40 } as const;
 
 /**
- * The end of the id of a gateway's session. A mark in the id passes through relays and earlier releases unchanged. It
+ * The end of the id of a gateway's session. A mark in the id passes through relays unchanged. It
  * grants no rights: a client that forges it gains only the bounded reserve of its own user.
  */
 const gatewayMark = '\xffgw\xff';

@@ -213,7 +213,7 @@ export class SessionTable implements ReplicatedTable {
     if (session === undefined) {
       if (verdict !== 'execute' || usesSlot(header)) return undefined;
       session = newSession(header.sessionId, principal, header.createdClusterTimeMs, nowMs);
-      // Clients of earlier releases reject a slot of `sessionsMax` or more.
+      // Slots stay below `sessionsMax`, so a session of the reserve gets none.
       if (epoch !== undefined && this.openCount < kvLimits.sessionsMax)
         session.slotClaim = createSlotClaim(session.id, this.slots.lowestFreeSlot, epoch);
       this.add(session);

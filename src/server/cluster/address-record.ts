@@ -1,5 +1,5 @@
 // Reads and writes `addresses.json`, in which a node remembers its cluster file and the edits that the log does
-// not have yet (address-rule.ts). Earlier releases ignore the file.
+// not have yet (address-rule.ts).
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Disk } from '../../base/env.js';

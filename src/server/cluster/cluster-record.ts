@@ -55,7 +55,7 @@ export interface IndexedMembers {
   readonly payload: Uint8Array;
 }
 
-/** The fields of `cluster.json`. Earlier releases read and write them, so their names are fixed. */
+/** The fields of `cluster.json`. They are stored, so their names are fixed. */
 interface StoredClusterRecord {
   readonly state: 'forming' | 'formed';
   readonly formation: BootstrapRecord;

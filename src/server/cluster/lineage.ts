@@ -9,7 +9,7 @@ export const lineageUrlPath = '/lineage';
 
 export type Lineage = Pick<BootstrapRecord, 'clusterId' | 'earlierIds'>;
 
-/** `successor`: restored from this cluster's data. `unknown`: not a node, an older release, or an empty node. */
+/** `successor`: restored from this cluster's data. `unknown`: not a node or an empty node. */
 export type ClusterRelation = 'same' | 'successor' | 'other' | 'unknown';
 
 export function describeLineage({ clusterId, earlierIds = [] }: Lineage): string {

@@ -1,5 +1,5 @@
 // Reads and writes `superseded.json`, in which a node remembers that it has found a cluster restored from its data
-// (other-clusters.ts). Earlier releases ignore the file.
+// (other-clusters.ts).
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

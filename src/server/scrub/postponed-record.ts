@@ -1,6 +1,6 @@
 // Reads and writes `postponed.json`, in which a node remembers the corruption that a scrub has found while its repair
 // waits (pending-repair.ts). Unlike `damaged.json`, it does not make the next start repair the node, which would cost
-// the node its vote. Earlier releases ignore the file.
+// the node its vote.
 
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';

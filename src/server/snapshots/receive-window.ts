@@ -3,10 +3,7 @@
 
 import { totalRecordBytes, type StoreRecord } from '../../kv/store.js';
 
-/**
- * This many chunks may be unacknowledged whatever their size. It is the whole window of a receiver that
- * announces none: 0.3.0 closes the link on a third chunk.
- */
+/** This many chunks may be unacknowledged whatever their size. */
 const unackedChunksMin = 2;
 
 /** The memory of a decoded record beside its key and value. It dominates when records are small. */

@@ -10,7 +10,7 @@ const lagHeartbeatsMax = 3;
 const recoveryHeartbeats = 30;
 /** A follower is distant if its round trip exceeds twice that of the nearest one by this much. */
 const distanceToleranceMs = 10;
-/** Serving reads may lengthen a round trip, but not by this much. Clients of 0.7.0 time only their gets. */
+/** Serving reads may lengthen a round trip, but not by this much. */
 const slownessToleranceMs = 100;
 
 export interface ReplicationSample {

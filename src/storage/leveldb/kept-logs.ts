@@ -2,8 +2,7 @@
 // not read (database.ts). After a crash, the next open finds the kept logs and writes their batches again.
 //
 // A kept log must never be replayed over later writes. The links are therefore removed durably before the database
-// is used. They are in the directory of the standby copy (standby.ts), because release 0.3.0 knows nothing of them
-// but removes that directory before it writes.
+// is used. They are in the directory of the standby copy (standby.ts).
 
 import { existsSync } from 'node:fs';
 import { link, mkdir, open, readdir, readFile, rm, rmdir } from 'node:fs/promises';

@@ -2,9 +2,6 @@
 
 import type { ClientFrame } from './requests.js';
 
-/** Clients that support this format level can decode the frame. */
-export const readRouteFormatLevel = 13;
-
 /** Whether a route applies to linearizable reads of this kind. Lease queries need the leader's clock to be exact. */
 export function isRoutedKind(kind: string): boolean {
   return kind === 'get' || kind === 'range' || kind === 'count' || kind === 'readTransaction';

@@ -81,6 +81,7 @@ const serverHelloFrame = defineHelloFrame(
      * which of two restores of the same cluster is newer.
      */
     compactedRevision: optional(count),
+    // A client of 0.9.0 uses a feature only if its flag is set. This version reads only the last one (versions.ts).
     /** The node can relay requests to the leader: see the `relay` frame. */
     relays: optional(boolean),
     /** The node accepts a `members` request with `probes`, and a `status` request with `wantsPlacement`. */
@@ -160,7 +161,7 @@ const writeResponse = withFastPath(
       sessionSlotFields,
     ),
     {
-      /** For `keepLeases`, from `largeValuesProtocol` on: the state of each lease, in the order of the request. */
+      /** For `keepLeases`: the state of each lease, in the order of the request. */
       leases: rowListField(defineRow('lease', renewalFields), kvLimits.keptLeasesMax),
     },
   ),
@@ -217,7 +218,6 @@ const countResponse = defineFrame(7, 'counted', { requestId, revision: count, co
 export type CountResponse = FrameValue<typeof countResponse>;
 
 const statusWithHealth = extendFrame(defineFrame(8, 'status', { requestId, status: nestedRowField(nodeStatusRow) }), {
-  /** Sent only to clients that support the format level `healthFieldsFormatLevel`. */
   health: nestedRowField(nodeHealthRow),
 });
 

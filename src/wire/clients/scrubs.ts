@@ -1,6 +1,5 @@
-// Declares the stream that asks a node to scrub its data (verify it on disk) and reports the progress. A
-// stream is used instead of a request because an older node responds to an unknown stream topic with
-// `UNSUPPORTED`, but closes the connection on an unknown frame. The stream's argument is empty.
+// Declares the stream that asks a node to scrub its data (verify it on disk) and reports the progress.
+// The stream's argument is empty.
 
 import { packValue, unpackArray } from '../codec.js';
 import { count, text, enumField } from '../fields.js';

@@ -83,9 +83,6 @@ export interface LocalStatus extends NodeStatus {
 
 export const nodeStatusRow = defineRow('', statusFields);
 
-/** Clients that support this format level can decode the health fields at the end of a status response. */
-export const healthFieldsFormatLevel = 7;
-
 const quotaFields = {
   /** The size of the live keys and values. */
   dataBytes: count,

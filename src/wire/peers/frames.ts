@@ -47,6 +47,7 @@ const peerHelloFrame = defineHelloFrame(
     proof: optional(proofField),
   },
   {
+    // A peer of 0.9.0 uses a feature only if its flag is set. This version reads only the last one (wire/versions.ts).
     /** The sender accepts the frames of `relay-frames.ts`. */
     relays: optional(boolean),
     /**
@@ -148,8 +149,7 @@ const stateHashFrame = defineFrame(40, 'stateHash', {
 export type StateHashFrame = FrameValue<typeof stateHashFrame>;
 
 /**
- * What keeps the sender from doing its work (server/replica/availability/condition-reports.ts). Sent only to a member
- * whose hello has `exchangesConditions`.
+ * What keeps the sender from doing its work (server/replica/availability/condition-reports.ts).
  */
 const baseConditionFrame = defineFrame(43, 'condition', {
   /** Why the sender does not store or apply entries; empty if it does. */
@@ -158,7 +158,6 @@ const baseConditionFrame = defineFrame(43, 'condition', {
   stallMs: count,
   isShortOfSpace: boolean,
 });
-/** These fields are sent only to a member whose hello has `acceptsConditionDetails`. */
 const conditionFrame = extendFrame(baseConditionFrame, {
   /** The members to which the sender has no connection; absent if there are none. */
   disconnectedPeers: arrayField(nodeId, fieldLimits.membersMax),
@@ -170,7 +169,7 @@ export type MemberCondition = Omit<ConditionFrame, 'kind'>;
 
 /**
  * A member's shortage of disk space, sent to its leader after each measurement while the shortage lasts and once
- * when it ends. It is sent only to a member whose hello has `exchangesConditions`.
+ * when it ends.
  */
 const spaceReportFrame = defineFrame(44, 'spaceReport', {
   /** Freeing less than this would not end the shortage; 0 if there is none. */
@@ -186,7 +185,7 @@ export type SpaceReport = FrameValue<typeof spaceReportFrame>;
 
 /**
  * The rates of writes that a follower can sustain (server/replica/pacing/pacing.ts). It sends them to its leader once
- * per heartbeat while it has a limit, and once when that ends, if the leader's hello has `acceptsWriteLimits`.
+ * per heartbeat while it has a limit, and once when that ends.
  */
 const writeLimitFrame = defineFrame(54, 'writeLimit', {
   /** The limit on new versions; `undefined` if its garbage collector keeps up. */
@@ -198,21 +197,20 @@ export type WriteLimitFrame = FrameValue<typeof writeLimitFrame>;
 
 /**
  * Measures the round trip between two members (server/peers/round-trip-meter.ts). The receiver of a request sends it
- * back as a response. It is sent only to a member whose hello has `exchangesConditions`.
+ * back as a response.
  */
 const pingFrame = defineFrame(45, 'ping', { pingId: count, isResponse: boolean });
 export type PingFrame = FrameValue<typeof pingFrame>;
 
 /**
  * A leader's request to write the store through `index`, or the response that the store holds that index
- * (server/replica/availability/store-probes.ts). It is sent only to a member whose hello has `exchangesConditions`.
+ * (server/replica/availability/store-probes.ts).
  */
 const storeProbeFrame = defineFrame(49, 'storeProbe', { index: count, isResponse: boolean });
 export type StoreProbeFrame = FrameValue<typeof storeProbeFrame>;
 
 /**
- * Where the sender serves etcd clients (server/cluster/etcd-addresses.ts). It is sent once on each link, and only to a
- * member whose hello has `exchangesConditions`.
+ * Where the sender serves etcd clients (server/cluster/etcd-addresses.ts). It is sent once on each link.
  */
 const etcdEndpointFrame = defineFrame(53, 'etcdEndpoint', {
   isEnabled: boolean,
@@ -223,8 +221,7 @@ export type EtcdEndpointFrame = FrameValue<typeof etcdEndpointFrame>;
 export type EtcdEndpoint = Omit<EtcdEndpointFrame, 'kind'>;
 
 /**
- * The sender's priority for leadership (server/members/preferred-leader.ts), repeated while it has one. It is sent only
- * to a member whose hello has `exchangesConditions`.
+ * The sender's priority for leadership (server/members/preferred-leader.ts), repeated while it has one.
  */
 const priorityFrame = defineFrame(50, 'priority', {
   priority: count,

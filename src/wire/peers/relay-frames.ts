@@ -1,5 +1,4 @@
-// Declares the frames in which one member relays clients' requests to another, and gets their responses. They
-// are sent only to a member whose hello has `relays`.
+// Declares the frames in which one member relays clients' requests to another, and gets their responses.
 
 import { kvLimits } from '../../kv/commands.js';
 import { ascii, boolean, bytes, byteString, count, optional } from '../fields.js';
@@ -21,6 +20,7 @@ const relayRequestsFrame = defineFrame(41, 'relayRequests', {
   /** The caller's address, for per-address limits; `undefined` if it is exempt from them. */
   address: optional(ascii(fieldLimits.addressLengthMax)),
   supportsSlots: boolean,
+  /** Always true. A receiver of 0.9.0 reads it. */
   supportsHealth: boolean,
   /** A client message. Its request ids are the sender's, and unique across callers. */
   message: bytes(relayedBytesMax, 1),

@@ -48,8 +48,7 @@ const snapshotOffer = extendFrame(
   ),
   {
     /**
-     * Two offers of one sender have the same id if it has removed no history between them. Sent only to a member whose
-     * hello has `acceptsSnapshotProgress`.
+     * Two offers of one sender have the same id if it has removed no history between them.
      */
     historyId: transferIdField,
   },
@@ -65,8 +64,7 @@ const snapshotCursor = extendFrame(
   }),
   {
     /**
-     * The receiver's memory for unacknowledged chunks (server/snapshots/receive-window.ts). Sent only to a member
-     * whose hello has `acceptsSnapshotWindow`.
+     * The receiver's memory for unacknowledged chunks (server/snapshots/receive-window.ts).
      */
     windowBytes: count,
   },

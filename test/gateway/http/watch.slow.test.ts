@@ -124,11 +124,9 @@ describe('server-sent events', () => {
     expect(parseEvents(text).at(-1)?.data.events).toMatchObject([{ value }]);
   });
 
-  test('omit the charset only for the proxy of the 0.2.0 console, which compares the type exactly', async () => {
-    const contentType = async (headers: Record<string, string>): Promise<unknown> =>
-      (await http.get('/watch?key=a', { headers })).headers['content-type'];
-    expect(await contentType({ accept: '*/*' })).toBe('text/event-stream');
-    expect(await contentType({ accept: '*/*', 'user-agent': 'python-requests/2.32' })).toMatch(/charset=utf-8$/);
+  test('name their charset', async () => {
+    const { headers } = await http.get('/watch?key=a', { headers: { accept: '*/*' } });
+    expect(headers['content-type']).toBe('text/event-stream; charset=utf-8');
   });
 
   test('of one change are encoded once for all streams', async () => {

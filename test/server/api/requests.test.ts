@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { KvorumError } from '../../../src/base/errors.js';
 import type { CommandResult, SessionHeader } from '../../../src/kv/commands.js';
-import { commandLevels, currentFormatSupport } from '../../../src/kv/format-level.js';
+import { currentFormatSupport } from '../../../src/kv/format-level.js';
 import { Applier } from '../../../src/server/replica/applier.js';
 import type { PendingWrite } from '../../../src/server/api/proposals.js';
 import type { Reads } from '../../../src/server/api/reads.js';
@@ -11,12 +11,11 @@ import { Requests } from '../../../src/server/api/requests.js';
 import type { StatusRequests } from '../../../src/server/api/status-requests.js';
 import { SessionLimiter } from '../../../src/server/api/session-limiter.js';
 import { decodeCommand, encodeCommand } from '../../../src/wire/commands/command-codec.js';
-import { localVersions } from '../../../src/wire/versions.js';
 import { VirtualTime } from '../../fake-time.js';
 import { FakeStore } from '../../kv/fake-store.js';
 import { command, ifRevision, openMachine, put } from '../../kv/helpers.js';
 import { createProposals } from './create-proposals.js';
-import { ClientsWorld, FakeCaller } from './websocket-world.js';
+import { FakeCaller } from './websocket-world.js';
 import { openAccess, unexpected } from './open-access.js';
 
 const conflict: CommandResult = { code: 'CONFLICT', revision: 3, count: 0 };
@@ -79,16 +78,6 @@ test('the session slot is returned with an applied write, to clients that suppor
     acknowledgedThrough: 0,
   };
   expect(reported(true, 'OK', bySlot)).toBe('nothing');
-});
-
-test('a client supports session slots if its hello says so', () => {
-  const node = new ClientsWorld();
-  for (const formatLevelMax of [commandLevels.sessionSlot - 1, commandLevels.sessionSlot]) {
-    node.clients.accept(formatLevelMax);
-    const hello = { kind: 'hello', ...localVersions, formatLevelMax, clusterId: undefined } as const;
-    node.send(formatLevelMax, hello, { kind: 'raiseFormat', requestId: 1, timeoutMs: 1, level: 1 });
-  }
-  expect(node.requests.map(({ caller }) => caller.supportsSlots)).toEqual([false, true]);
 });
 
 test('a write whose entry another leader overwrote fails, whatever the result of the new entry', () => {

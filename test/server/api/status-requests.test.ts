@@ -2,8 +2,6 @@
 
 import { describe, expect, test } from 'vitest';
 import { StatusRequests } from '../../../src/server/api/status-requests.js';
-import { encodeClientMessages } from '../../../src/wire/clients/request-codec.js';
-import { forOlderRelease, withoutWarningsRequest } from '../../../src/wire/clients/requests.js';
 import type { LocalStatus, NodeHealth } from '../../../src/wire/clients/status.js';
 import { FakeCaller } from './websocket-world.js';
 
@@ -22,15 +20,6 @@ function world() {
 const kinds = ({ responses }: FakeCaller): string[] => responses.map(({ kind }) => kind);
 
 describe('the status', () => {
-  test('carries the health only to a client that can read it', () => {
-    const { statuses } = world();
-    const [old, current] = [new FakeCaller(), Object.assign(new FakeCaller(), { supportsHealth: true })];
-    for (const caller of [current, old]) statuses.submit(caller, 1);
-    statuses.flush();
-    expect(current.responses).toMatchObject([{ health: { failuresTolerated: 1 } }]);
-    expect(old.responses).toEqual([{ kind: 'status', requestId: 1, status: { pid: 1 } }]);
-  });
-
   test('carries the placement only if the request asks for it', () => {
     const { statuses } = world();
     const caller = new FakeCaller();
@@ -49,17 +38,6 @@ describe('the status', () => {
     expect(caller.responses.map((response) => 'warnings' in response)).toEqual([true, false]);
   });
 
-  test('is requested from an older release in the encoding that it knows', () => {
-    for (const target of [{}, { nodeId: 'n2' }]) {
-      const old = { kind: 'status', requestId: 1, timeoutMs: 1_000, ...target } as const;
-      const current = { ...old, wantsPlacement: true };
-      const latest = { ...current, wantsWarnings: true };
-      expect(encodeClientMessages([forOlderRelease(latest)])).toEqual(encodeClientMessages([old]));
-      expect(encodeClientMessages([withoutWarningsRequest(latest)])).toEqual(encodeClientMessages([current]));
-      expect(encodeClientMessages([current])).not.toEqual(encodeClientMessages([old]));
-    }
-  });
-
   test('is computed once for all requests of a tick', () => {
     const { statuses, made } = world();
     const callers = Array.from({ length: 10 }, () => new FakeCaller());
@@ -68,7 +46,9 @@ describe('the status', () => {
     statuses.flush();
     expect(made()).toBe(1);
     callers.forEach((caller, requestId) =>
-      expect(caller.responses).toEqual([{ kind: 'status', requestId, status: { pid: 1 } }]),
+      expect(caller.responses).toEqual([
+        { kind: 'status', requestId, status: { pid: 1 }, health: { failuresTolerated: 1 } },
+      ]),
     );
   });
 

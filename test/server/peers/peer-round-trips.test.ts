@@ -15,11 +15,11 @@ const outboundLink = 1;
 const inboundLink = 2;
 
 /** Connects n1 and n2 in both directions. The last step of the outbound handshake takes 70 ms. */
-function connect(exchangesConditions = true): Bench {
+function connect(): Bench {
   const bench = new Bench();
   const side = memberSide('n2');
   bench.peers.onLinkDialed(outboundLink, 'n2');
-  const acceptor = { ...buildHello(side, 'n1', nonceOf(101)), exchangesConditions };
+  const acceptor = buildHello(side, 'n1', nonceOf(101));
   const handshake = buildHandshakeContext(side, bench.hello(outboundLink), acceptor);
   bench.time.nowMs += 500;
   bench.receive(outboundLink, { ...acceptor, proof: buildAcceptorProof(side, handshake) });
@@ -75,8 +75,6 @@ test('a member responds to a ping', () => {
   expect(bench.take(outboundLink)).toEqual([{ kind: 'ping', pingId: 7, isResponse: true }]);
 });
 
-test('an older release gets no pings, and its round trip is that of the handshake', () => {
-  const bench = connect(false);
-  expect(pingsAfter(bench, pingIntervalMs)).toEqual([]);
-  expect(bench.peers.roundTripMs('n2')).toBe(70);
+test('until a ping has returned, the round trip is that of the handshake', () => {
+  expect(connect().peers.roundTripMs('n2')).toBe(70);
 });

@@ -467,43 +467,6 @@ describe('a snapshot frame', () => {
     expect(bench.peers.sendSnapshot('n2', cursor)).toBe(false);
   });
 
-  test('announces a window only to a member that accepts one', () => {
-    const bench = new Bench();
-    const announcing = { ...cursor, windowBytes: 1_000 };
-    bench.dial(1);
-    bench.dial(2, memberSide('n3'), { acceptsSnapshotWindow: undefined });
-    for (const peer of ['n2', 'n3']) bench.peers.sendSnapshot(peer, announcing);
-    expect([bench.take(1), bench.take(2)]).toEqual([[announcing], [cursor]]);
-  });
-
-  test('sends the size and the history id of a snapshot only to a member that accepts them', () => {
-    const bench = new Bench();
-    const offer = {
-      kind: 'snapshotOffer',
-      sendingId: 7,
-      appliedIndex: 1,
-      appliedTerm: 1,
-      revision: 1,
-      formatLevel: 1,
-    } as const;
-    const chunk = {
-      kind: 'snapshotChunk',
-      sendingId: 7,
-      sequence: 1,
-      part: 'history',
-      records: [],
-      hash: '0'.repeat(16),
-    } as const;
-    const extended = [
-      { ...offer, historyId: 6 },
-      { ...chunk, totalBytes: 9 },
-    ];
-    bench.dial(1);
-    bench.dial(2, memberSide('n3'), { acceptsSnapshotProgress: undefined });
-    for (const peer of ['n2', 'n3']) for (const frame of extended) bench.peers.sendSnapshot(peer, frame);
-    expect([bench.take(1), bench.take(2)]).toEqual([extended, [offer, chunk]]);
-  });
-
   test('leaves space in the buffer of the link for heartbeats', () => {
     const bench = new Bench();
     const hash = '0'.repeat(16);
@@ -525,25 +488,4 @@ describe('a snapshot frame', () => {
     bench.receive(1, cursor);
     expect(bench.closed).toEqual([1]);
   });
-});
-
-test('a member sends the details of its condition only to a member that accepts them', () => {
-  const bench = new Bench();
-  const condition = { kind: 'condition', fault: '', stallMs: 0, isShortOfSpace: false } as const;
-  const detailed = { ...condition, disconnectedPeers: ['n4'], slowSyncMs: 300 };
-  bench.dial(1);
-  bench.dial(2, memberSide('n3'), { acceptsConditionDetails: undefined });
-  for (const peer of ['n2', 'n3']) bench.peers.sendCondition(peer, detailed);
-  bench.peers.flush();
-  expect([bench.take(1), bench.take(2)]).toEqual([[detailed], [condition]]);
-});
-
-test('a member sends its write limits only to a member that accepts them', () => {
-  const bench = new Bench();
-  const limits = { kind: 'writeLimit', historyBytesPerSecond: 1_000, logBytesPerSecond: undefined } as const;
-  bench.dial(1);
-  bench.dial(2, memberSide('n3'), { acceptsWriteLimits: undefined });
-  for (const peer of ['n2', 'n3']) bench.peers.sendWriteLimit(peer, limits);
-  bench.peers.flush();
-  expect([bench.take(1), bench.take(2)]).toEqual([[limits], []]);
 });

@@ -6,7 +6,6 @@ import { commandLevels, currentFormatSupport } from '../../../src/kv/format-leve
 import type { Caller, Principal, ResponseFrame } from '../../../src/server/api/caller.js';
 import type { RequestFrame } from '../../../src/server/api/dispatcher.js';
 import { relaySenderLimits } from '../../../src/server/relay/sender.js';
-import type { RelayLinkState } from '../../../src/server/peers/links.js';
 import { Relay } from '../../../src/server/relay/relay.js';
 import { encodeClientFrames } from '../../../src/wire/clients/request-codec.js';
 import { encodeCommand } from '../../../src/wire/commands/command-codec.js';
@@ -34,7 +33,7 @@ const written = (requestId: number, revision: number): ResponseFrame => ({
 /** The follower `f` and the leader `l`. */
 class Pair {
   readonly world = new FakeWorld();
-  state: RelayLinkState = 'up';
+  isLinked = true;
   isLinkFull = false;
   peerFormatLevelMax = currentFormatSupport.formatLevelMax;
   readonly served: { caller: Caller; frame: RequestFrame }[] = [];
@@ -58,11 +57,8 @@ class Pair {
       limits,
       entropy: { bytes: (length) => random.bytes(length) },
       links: {
-        relayStateFor: () => this.state,
+        canRelayTo: () => this.isLinked,
         sendRelay,
-        exchangesConditions: () => true,
-        listsWarnings: () => true,
-        inspects: () => true,
         peerFormatLevelMax: () => this.peerFormatLevelMax,
       },
       formatSupport: currentFormatSupport,
@@ -118,18 +114,14 @@ test("a relayed request carries its caller's principal, token and address", () =
   expect(pair.responses).toMatchObject([{ requestId: 8, revision: 42 }]);
 });
 
-test.each([
-  ['down', /not connected to node l/],
-  ['unsupported', /node l runs an older version/],
-] as const)('while the link is %s, a write fails with the outcome none', (state, message) => {
+test('while the link is down, a write fails with the outcome none', () => {
   const pair = new Pair();
-  pair.state = state;
+  pair.isLinked = false;
   pair.send(write(1));
   expect(pair.responses).toMatchObject([
-    { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(message) },
+    { code: 'UNAVAILABLE', outcome: 'none', message: expect.stringMatching(/not connected to node l/) },
   ]);
   expect(pair.served).toEqual([]);
-  expect(pair.follower.leaderVersionWarning !== undefined).toBe(state === 'unsupported');
 });
 
 test('only a write that the leader is too old to decode fails with UNSUPPORTED', () => {

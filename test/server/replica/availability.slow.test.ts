@@ -249,7 +249,7 @@ test('followers that cannot reach each other tolerate no failure, and every repo
   expect(metricOf(c, c.leader, 'cluster_link_down')).toContainEqual({ label: `${one},${other}`, value: 1 });
   const observation = { status, nodes: status.nodes, voters: c.nodes, writeProbe: {} } as unknown as ClusterObservation;
   expect(checkFailureTolerance(observation).problems[0]?.message).toContain(link);
-  // A leader of release 0.4.0 gets no reports of links.
+  // The check finds the link even if the leader has not counted it yet.
   const unaware = { members: kv.members, status: async () => ({ ...(await kv.status()), failuresTolerated: 1 }) };
   await expect(checkRollout(unaware as KvorumClient, { timeout: 400 })).rejects.toThrow(`restore ${link} first`);
   c.heal();

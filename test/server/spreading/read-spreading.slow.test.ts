@@ -2,7 +2,6 @@
 
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ReadOptions } from '../../../src/client/options.js';
-import { localVersions } from '../../../src/wire/versions.js';
 import { accessWorld, nodeOf, readWrite } from '../../access/world.js';
 
 /** Each client reads in a loop. Without a pause, nine of them saturate the leader. */
@@ -84,13 +83,6 @@ test.each([
   ['a user with a rate limit', { limits: { requestsPerSecond: 100_000 } }],
 ] as const)('%s: only the leader serves', async (_name, settings) => {
   expect(await (await startFleet(settings)).serving(0, 2_000)).toEqual(onlyLeader);
-});
-
-test('a client that cannot decode a route gets none', async () => {
-  const { formatLevelMax } = localVersions;
-  onTestFinished(() => void Object.assign(localVersions, { formatLevelMax }));
-  Object.assign(localVersions, { formatLevelMax: 12 });
-  expect(await (await startFleet()).serving(0, 2_000)).toEqual(onlyLeader);
 });
 
 test('a new rate limit ends the routes of its user', async () => {

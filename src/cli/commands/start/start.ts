@@ -111,7 +111,7 @@ export function addStartCommand(program: Command): void {
     .addOption(auditOption())
     .addOption(auditFileOption())
     .addOption(logLevelOption())
-    .addOption(new Option('--chaos-dir, --chaos-folder <directory>').hideHelp())
+    .addOption(new Option('--chaos-folder <directory>').hideHelp())
     .addOption(new Option('--chaos-proxies <list>').argParser(parseProxies).hideHelp())
     .addOption(new Option('--peer-proxies <list>').argParser(parseProxies).hideHelp())
     .addOption(new Option('--dev-origin <origin>').hideHelp())

@@ -24,9 +24,7 @@ const nodeReportSchema = openApiComponent(
     warnings: z
       .array(z.object({ kind: z.string(), message: z.string() }))
       .optional()
-      .describe(
-        'Decide by the kind, because the wording of a message may change. Absent for a node of 0.8.0 or older.',
-      ),
+      .describe('Decide by the kind, because the wording of a message may change.'),
   }),
 );
 

@@ -48,7 +48,7 @@ const nodeSchema = openApiComponent(
   'NodeCoverage',
   z.object({
     id: z.string(),
-    state: z.string().describe('counted, tooOld, or down, which includes a node that refused the request.'),
+    state: z.string().describe('counted or down, which includes a node that refused the request.'),
     reason: z.string().optional(),
   }),
 );

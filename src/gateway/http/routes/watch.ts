@@ -57,7 +57,7 @@ export const watchRoute = defineRoute({
     const first = await awaitFirstEvents(queue);
     return {
       status: 200,
-      headers: eventStreamHeaders(request),
+      headers: { ...eventStreamHeaders },
       stream: streamEvents(queue, first, new EventEncoder(backend.env.clock, keysOnly)),
     };
   },

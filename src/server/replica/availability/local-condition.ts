@@ -64,6 +64,6 @@ export class LocalCondition {
   }
 }
 
-export function describeApplyLag(lagMs: Millis): string {
+function describeApplyLag(lagMs: Millis): string {
   return `it has not applied entries that were committed ${formatDuration(lagMs)} ago`;
 }

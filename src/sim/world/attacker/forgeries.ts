@@ -86,7 +86,7 @@ const fakeProof = new Uint8Array(proofBytes).fill(7);
 function forgedHello({ from, to }: ForgedIdentity): PeerHello {
   const nonce = new Uint8Array(proofBytes).fill(1);
   const nothing = { instanceId: undefined, memberIds: [], proof: undefined };
-  return { kind: 'hello', ...localVersions, nodeId: from, to, nonce, ...nothing };
+  return { kind: 'hello', ...localVersions, listsWarnings: true, nodeId: from, to, nonce, ...nothing };
 }
 
 function forgedProofFrame(proof: Uint8Array): PeerFrame {
