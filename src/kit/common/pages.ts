@@ -14,16 +14,16 @@ export async function* readPages(kv: Pick<Kvorum, 'range'>, range: RangeOptions)
     let bytes = 0;
     for await (const entry of kv.range({ ...range, after, limit })) {
       page.push(entry);
-      bytes += entry.value.length;
+      if (range.keysOnly !== true) bytes += entry.value.length;
       if (bytes >= pageBytesMax) break;
     }
     if (page.length > 0) yield page;
-    if (!isFullPage(page, limit)) return;
+    if (page.length < limit && bytes < pageBytesMax) return;
     after = page.at(-1)?.key;
   }
 }
 
-/** Whether `readPages` makes another request after this page. */
+/** Whether `readPages` makes another request after this page, which was read with its values. */
 export function isFullPage(page: readonly Entry[], limit: number = pageEntriesMax): boolean {
   return page.length >= limit || page.reduce((bytes, { value }) => bytes + value.length, 0) >= pageBytesMax;
 }

@@ -13,6 +13,8 @@ const root = fileURLToPath(new URL('../../../..', import.meta.url));
 const adaptations = [
   ['common/forwarding-scope.ts', /^.*warnOfCallbacks.*$/gm, ''],
   ['task/queue/notifications.ts', 'filter: wanted.filter', '...(wanted.filter && { filter: wanted.filter })'],
+  ['common/pages.ts', /(?<=bytes \+= )entry.value.length/, '(range.keysOnly ? 0 : entry.value.length)'],
+  ['common/pages.ts', '!isFullPage(page, limit)', 'page.length < limit && bytes < pageBytesMax'],
 ] as const;
 
 export async function loadKitOf<Module = Kit>(commit: string, file = 'task/task.ts'): Promise<Module> {
