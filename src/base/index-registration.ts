@@ -17,8 +17,22 @@ export function registrationKeysOf(recordPrefix: string): RegistrationKeys {
   return { listKey, validKey: `${listKey}.valid` };
 }
 
+/** The indexes of a longer prefix are not registered, so the keys fit, and a search for them is short. */
+export const prefixLengthMax = 512;
+
 const registrationKeyPattern = /[-_]by.\.indexes(?:\.valid)?$/su;
 
 export function isRegistrationKey(key: string): boolean {
   return (key.endsWith('.indexes') || key.endsWith('.indexes.valid')) && registrationKeyPattern.test(key);
+}
+
+/** Whether the key vouches for the indexes of a collection. Only a build may create it, so tools never restore it. */
+export function isIndexValidityKey(key: string): boolean {
+  return key.endsWith('.valid') && isRegistrationKey(key);
+}
+
+/** The prefixes of all collections that could hold the key. A prefix ends in a separator, and an id is not empty. */
+export function listRecordPrefixes(key: string): string[] {
+  const ends = Array.from(key.matchAll(/[^\p{L}\p{N}](?!$)/gu), (match) => match.index + match[0].length);
+  return ends.filter((end) => end <= prefixLengthMax).map((end) => key.slice(0, end));
 }

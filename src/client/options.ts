@@ -405,6 +405,11 @@ export interface UndoOptions extends WriteOptions, RangeSelection {
    * the revision overwrote such a key, it is deleted. Default false.
    */
   readonly skipLeased?: boolean | undefined;
+  /**
+   * Restore records of a collection that has a built index, and mark its indexes as not built, so that their queries fail
+   * until `reindex`. Default false: such an undo fails with INVALID_ARGUMENT.
+   */
+  readonly invalidateIndexes?: boolean | undefined;
 }
 
 /** A position in history: after a whole revision, or after one change within it. It can be stored as JSON. */
@@ -619,7 +624,12 @@ export const optionNames = {
   take: fieldNames<TakeOptions>({ waitMs: true, signal: true }),
   history: fieldNames<HistoryOptions>({ limit: true, revision: true, ...callOptionNames }),
   diff: fieldNames<DiffOptions>({ ...rangeSelectionNames, ...callOptionNames }),
-  undo: fieldNames<UndoOptions>({ ...rangeSelectionNames, ...writeOptionNames, skipLeased: true }),
+  undo: fieldNames<UndoOptions>({
+    ...rangeSelectionNames,
+    ...writeOptionNames,
+    skipLeased: true,
+    invalidateIndexes: true,
+  }),
   watch: fieldNames<WatchOptions>({
     ...watchSelectionNames,
     startRevision: true,

@@ -2,6 +2,7 @@
 // appears once and the memory does not grow with their number.
 
 import { isSameBytes, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
+import { isIndexValidityKey } from '../base/index-registration.js';
 import { reservedSpan } from '../kv/access/model.js';
 import type { KeyRecord, KeySpan, Revision } from '../kv/commands.js';
 import type { Period, PlannedKey } from './decision.js';
@@ -93,7 +94,7 @@ async function* findChangedKeys(store: RevertStore, span: KeySpan, period: Perio
     const { key } = first;
     const [existedAtStart, existedAtEnd] = [before?.key === key, after?.key === key];
     const isUnchanged = existedAtStart && existedAtEnd && before?.modRevision === after?.modRevision;
-    if (!isUnchanged) yield { key, existedAtStart, existedAtEnd };
+    if (!isUnchanged && !(existedAtStart && isIndexValidityKey(key))) yield { key, existedAtStart, existedAtEnd };
     if (existedAtStart) before = (await olds.next()).value;
     if (existedAtEnd) after = (await news.next()).value;
   }

@@ -42,9 +42,9 @@ test.for([
   ['operations/backup.md', 'Export and import'],
   ['guides/history.md', 'Reverting a period'],
   ['guides/history.md', 'Undoing a revision'],
-])('%s, "%s" names the index prefix and reindex', ([path, title]) => {
+])('%s, "%s" says what to do about indexes', ([path, title]) => {
   const section = sectionOf(readPage(path), title);
-  expect(section).toMatch(/index\s+prefix/);
+  expect(section).toMatch(/index\s+prefix|--invalidate-indexes/);
   expect(section).toContain('reindex()');
 });
 
@@ -78,20 +78,39 @@ test('a prefix comes back from a backup with its index', async () => {
   await kvorum('backup save lost.backup');
   await users.delete('1');
   await users.put('2', { email: 'later' });
-  for (const prefix of ['lost', 'lost-by']) {
-    await kvorum(`export --from-backup lost.backup --prefix ${prefix}/ ${prefix}.ndjson`);
-    await kvorum(`import --if-absent ${prefix}.ndjson`);
-  }
+  await kvorum('export --from-backup lost.backup --prefix lost/ lost.ndjson');
+  await kvorum('import --if-absent --invalidate-indexes lost.ndjson');
   await expectIndexed(users, { 1: '1', 2: 'later' });
   expect(await node.client.count({ prefix: 'lost-by/email/' })).toBe(2);
 });
 
-test('imported records are found after reindex', async () => {
+test('an import into an indexed collection is refused before its first write, unless it may invalidate the indexes', async () => {
   const users = usersOf(node.client, 'imported');
   await users.put('1', { email: 'old' });
   const lines = ['1', '2'].map((id) => JSON.stringify({ key: `imported/${id}`, value: `{"email":"new${id}"}` }));
-  writeFileSync(join(cwd, 'new.ndjson'), lines.join('\n'));
-  await kvorum('import new.ndjson');
+  const others = Array.from({ length: 600 }, (_, id) => JSON.stringify({ key: `first/${id}`, value: '' }));
+  writeFileSync(join(cwd, 'new.ndjson'), [...others, ...lines].join('\n'));
+  const refused = await runCommand(['import', 'new.ndjson'], { cwd, environment: node.environment });
+  expect(refused).toMatchObject({
+    code: 2,
+    stderr: expect.stringMatching(/records of imported\/.*--invalidate-indexes/),
+  });
+  expect(await node.client.count({ prefix: 'first/' })).toBe(0);
+  await kvorum('import --invalidate-indexes new.ndjson');
+  await expect(users.page('email')).rejects.toThrow('reindex()');
   expect(await users.reindex({ checkOnly: true })).toMatchObject({ added: 2, removed: 1 });
   await expectIndexed(users, { 1: 'new1', 2: 'new2' });
+  await kvorum('import new.ndjson');
+  expect((await users.page('email')).entries).toHaveLength(2);
+});
+
+test('an index that is imported with its records is not built until reindex', async () => {
+  const users = usersOf(node.client, 'moved');
+  await users.put('1', { email: 'a' });
+  await kvorum('export --prefix moved moved.ndjson');
+  await node.client.delete({ prefix: 'moved' });
+  await node.client.put('moved/2', '{"email":"b"}');
+  await kvorum('import moved.ndjson');
+  await expect(users.page('email')).rejects.toThrow('reindex()');
+  await expectIndexed(users, { 1: 'a', 2: 'b' });
 });

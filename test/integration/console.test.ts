@@ -218,6 +218,18 @@ describeWithProgram('chromium', 'the web console', (path) => {
     expect(await stored('config/theme')).toBe('light');
   });
 
+  test('saves a record of an indexed collection only together with the invalidation of its indexes', async () => {
+    const people = kv.collection('people/', z.string()).indexed('people-by/', { name: { key: (name) => [name] } });
+    await people.put('1', 'Ada');
+    await startEditing('people/1', '"Eve"');
+    await click('Review and save');
+    await shows('this marks them as not built', dialog());
+    await confirm('Save and invalidate indexes');
+    expect(await stored('people/1')).toBe('"Eve"');
+    await expect(people.page('name')).rejects.toThrow('reindex()');
+    await kv.delete({ prefix: 'people' });
+  });
+
   test('shows the time left of a key, which a restored version keeps', async () => {
     await kv.put('voucher', 'old');
     await kv.put('voucher', 'new', { ttlMs: 5 * 3_600_000 });

@@ -13,6 +13,7 @@ import type * as Source from '../etcd/source.js';
 import { importFormats, type ImportFormat } from '../import/formats.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
+import { invalidateIndexesOption } from '../terminal/index-option.js';
 import {
   addClientFlags,
   fileOption,
@@ -82,6 +83,7 @@ interface ImportFlags extends ClientFlags, HistoryFlags {
   readonly ifAbsent?: boolean;
   readonly ifUnchanged?: boolean;
   readonly keepRevision?: boolean;
+  readonly invalidateIndexes?: boolean;
   readonly fromEtcd?: string;
   readonly etcdCa?: string;
   readonly etcdCert?: string;
@@ -121,6 +123,7 @@ function addImportCommand(program: Command): void {
     .option('--dry-run', 'print the keys and values instead of writing them')
     .option('--if-absent', 'skip keys that already exist')
     .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
+    .addOption(invalidateIndexesOption())
     .option('--keep-revision', "do not raise the cluster's revision past the newest modRevision of the export")
     .option(
       '--from-etcd <endpoints>',
@@ -163,6 +166,7 @@ async function runFileImport(file: string | undefined, flags: ImportFlags): Prom
     isDryRun,
     writeCondition,
     keepRevision,
+    invalidateIndexes: flags.invalidateIndexes === true,
     json,
     timeoutMs,
   } as const;
@@ -195,6 +199,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
     const options = {
       writeCondition: ifAbsent ? 'absent' : 'all',
       keepRevision,
+      invalidateIndexes: flags.invalidateIndexes === true,
       prefix: flags.prefix,
       isDryRun: flags.dryRun === true,
       force,

@@ -6,6 +6,7 @@ import { inspectionMethod } from '../../client/usage/inspection.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
 import { parseDate } from '../terminal/moment.js';
+import { invalidateIndexesOption } from '../terminal/index-option.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
@@ -86,6 +87,11 @@ function differenceLines({ key, before, after }: Difference): string[] {
   return [...lineOf('-', before), ...lineOf('+', after)];
 }
 
+interface UndoFlags {
+  readonly skipLeased?: boolean;
+  readonly invalidateIndexes?: boolean;
+}
+
 function addUndoCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('undo')))
     .description('restore the keys that a revision changed to their previous state; fails if any was modified since')
@@ -94,8 +100,10 @@ function addUndoCommand(program: Command): void {
       '--skip-leased',
       'leave a key absent if it had a lease, or a TTL that has run out, instead of making it permanent',
     )
-    .action(async (revision: number, flags: ClientFlags & RangeFlags & { readonly skipLeased?: boolean }) => {
-      const options = { ...rangeFromFlags(flags), skipLeased: flags.skipLeased, timeoutMs: flags.timeout };
+    .addOption(invalidateIndexesOption())
+    .action(async (revision: number, flags: ClientFlags & RangeFlags & UndoFlags) => {
+      const { skipLeased, invalidateIndexes } = flags;
+      const options = { ...rangeFromFlags(flags), skipLeased, invalidateIndexes, timeoutMs: flags.timeout };
       const { done, warning } = await withClient(flags, async (client) => ({
         done: await client.undo(revision, options),
         warning: await findPartialUndoWarning(client, revision, rangeFromFlags(flags)),

@@ -2,7 +2,8 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { fromByteString, toByteString, type ByteString } from '../../base/bytes.js';
-import { escapeKey, parseKey } from '../../base/escapes.js';
+import { escapeControls, escapeKey, parseKey } from '../../base/escapes.js';
+import { describePrefixes, indexedRecordsError, validKeysOf } from '../../client/history/indexed-prefixes.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { applyPlan, type RevertWrites } from '../../revert/apply.js';
 import type { Period, PlannedKey, RevertRules } from '../../revert/decision.js';
@@ -18,6 +19,7 @@ import { typedConnectionOptions } from '../terminal/command-text.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
 import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../terminal/moment.js';
+import { invalidateIndexesOption } from '../terminal/index-option.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../terminal/output.js';
 import { Progress, progressBar } from '../terminal/progress.js';
@@ -38,6 +40,7 @@ interface RevertFlags extends ClientFlags {
   readonly includeKit?: boolean;
   readonly restoreExpired?: boolean;
   readonly plannedTtls?: PromisedLeases;
+  readonly invalidateIndexes?: boolean;
   readonly yes?: boolean;
 }
 
@@ -75,6 +78,7 @@ export function addRevertCommand(program: Command): void {
       'keep and list the keys whose old TTL has ended since the plan, instead of deleting them; the plan prints the code',
       parsePlannedTtls,
     )
+    .addOption(invalidateIndexesOption())
     .option('--yes', 'apply the plan; exit code 18 if some keys were kept')
     .action((flags: RevertFlags, command: Command) =>
       runInterruptibly(({ signal }) => runRevert(flags, typedConnectionOptions(command), signal)),
@@ -112,7 +116,7 @@ async function runRevert(flags: RevertFlags, connection: readonly string[], sign
       const objection = flags.includeKit ? undefined : findKitObjection(plan.summary);
       if (file === undefined) await showPlan(run, plan, objection);
       else if (objection !== undefined) throw new UsageError(`nothing was changed: ${objection}`);
-      else await apply(run, plan, file);
+      else await withInvalidIndexes(run, plan, () => apply(run, plan, file));
     } finally {
       await file?.close();
     }
@@ -144,6 +148,10 @@ async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefine
 async function showPlan(run: RevertRun, plan: Plan, objection: string | undefined): Promise<void> {
   const { summary, tally } = plan;
   await printPlan(summary, tally, { isJson: run.flags.json === true, isRefused: objection !== undefined });
+  if (tally.indexedPrefixes.size > 0)
+    printMessage(
+      `the revert marks the indexes of ${describeIndexed(tally)} as not built; their queries fail until you call reindex()`,
+    );
   warnOfExpiredKeys(tally);
   warnIfAllChangedLater(tally, formatLongerPlan(run, plan));
   if (objection === undefined) return;
@@ -190,6 +198,7 @@ function formatApplyCommand(
     period,
     ...options,
     ...(flags.restoreExpired ? ['--restore-expired'] : []),
+    ...(tally.indexedPrefixes.size > 0 || flags.invalidateIndexes ? ['--invalidate-indexes'] : []),
     ...(promised === undefined ? [] : ['--planned-ttls', promised.toString()]),
     '--yes',
   );
@@ -198,6 +207,27 @@ function formatApplyCommand(
 function findKitObjection({ kit }: PlanSummary): string | undefined {
   if (kit.length === 0) return undefined;
   return `the period changed ${describeKit(kit)}, whose keys refer to each other; choose narrower prefixes, or stop the processes that use them and add --include-kit`;
+}
+
+function describeIndexed({ indexedPrefixes }: Tally): string {
+  return escapeControls(describePrefixes([...indexedPrefixes]));
+}
+
+/** A revert cannot compute index entries. It marks the indexes again at its end, in case a build has run meanwhile. */
+async function withInvalidIndexes(
+  { store, flags }: RevertRun,
+  { tally }: Plan,
+  write: () => Promise<void>,
+): Promise<void> {
+  const prefixes = [...tally.indexedPrefixes];
+  if (prefixes.length === 0) return write();
+  if (!flags.invalidateIndexes) throw indexedRecordsError('the revert', prefixes, 'add --invalidate-indexes');
+  const invalidate = async (): Promise<void> => {
+    for (const key of validKeysOf(prefixes)) await store.client.delete(key);
+  };
+  await invalidate();
+  printMessage(`after the revert, call reindex() on ${describeIndexed(tally)}`);
+  await write().finally(invalidate);
 }
 
 async function apply(run: RevertRun, plan: Plan, file: PlanFile<PlannedKey>): Promise<void> {

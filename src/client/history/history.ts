@@ -1,7 +1,8 @@
 // Implements `history`, `diff` and `undo` from pages of changes. An undo must never overwrite a later write.
 
-import { toUnpooledBytes, type ByteString } from '../../base/bytes.js';
+import { toByteString, toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
+import { isIndexValidityKey } from '../../base/index-registration.js';
 import {
   kvLimits,
   type ChangeRecord,
@@ -20,6 +21,7 @@ import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
 import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
+import { indexedRecordsError, validKeysOf } from './indexed-prefixes.js';
 
 /** The symbol that names a client's method for `HistoryCalls`, for the CLI. It is not part of the public API. */
 export const historyCalls = Symbol('historyCalls');
@@ -85,15 +87,21 @@ export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, t
   });
 }
 
+export interface UndoRules {
+  readonly skipLeased: boolean;
+  readonly invalidateIndexes: boolean;
+  findIndexedPrefixes(keys: readonly ByteString[]): Promise<string[]>;
+}
+
 /** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
 export async function undo(
   calls: HistoryCalls,
   revision: Revision,
   span: KeySpan,
-  skipLeased: boolean,
+  rules: UndoRules,
 ): Promise<UndoResult> {
   try {
-    return await undoAtomically(calls, revision, span, skipLeased);
+    return await undoAtomically(calls, revision, span, rules);
   } catch (error) {
     if (!KvorumError.is(error, 'TOO_LARGE') && !KvorumError.is(error, 'CONFLICT')) throw error;
     const { code, message, details } = error;
@@ -106,10 +114,12 @@ async function undoAtomically(
   calls: HistoryCalls,
   revision: Revision,
   span: KeySpan,
-  skipLeased: boolean,
+  rules: UndoRules,
 ): Promise<UndoResult> {
   const last = await readLastChanges(calls, span, revision - 1, revision);
-  const { keys, success, leasedKeys } = await planUndo(calls, revision, last, skipLeased);
+  const { skipLeased } = rules;
+  const { keys, success: restoring, leasedKeys } = await planUndo(calls, revision, last, skipLeased);
+  const success = [...restoring, ...(await planInvalidation(restoring, rules))];
   const compare = unchangedSinceCompares(revision, keys, last);
   const operationsLeft = storeLimits.transactionOperationsMax - success.length - compare.length;
   const named = keys.slice(0, Math.max(0, Math.min(conflictErrorKeysMax, operationsLeft)));
@@ -117,7 +127,7 @@ async function undoAtomically(
   const response = await calls.commit({ kind: 'transaction', compare, success, failure });
   if (response.path.charCodeAt(0) === 1) {
     const [madePermanent, skipped] = skipLeased ? [[], leasedKeys] : [leasedKeys, []];
-    return { revision: response.revision, keys: success.length, madePermanent, skipped };
+    return { revision: response.revision, keys: restoring.length, madePermanent, skipped };
   }
   const written = named.flatMap((key, at) => {
     const now = revisionReadByStep(response, at);
@@ -134,6 +144,16 @@ async function undoAtomically(
   );
 }
 
+/** An undo cannot compute index entries, and those that it restores may belong to an earlier build. */
+async function planInvalidation(writes: readonly WriteOperation[], rules: UndoRules): Promise<WriteOperation[]> {
+  const prefixes = await rules.findIndexedPrefixes(
+    writes.flatMap((write) => (write.kind === 'put' ? [write.key] : [])),
+  );
+  if (prefixes.length > 0 && !rules.invalidateIndexes)
+    throw indexedRecordsError('undo', prefixes, 'pass invalidateIndexes: true (--invalidate-indexes)');
+  return validKeysOf(prefixes).map((key) => ({ kind: 'delete', key: toByteString(Buffer.from(key)) }));
+}
+
 interface UndoPlan {
   /** The keys that must be unchanged since the revision, in ascending order. */
   readonly keys: ByteString[];
@@ -148,7 +168,9 @@ async function planUndo(
   last: ReadonlyMap<ByteString, ChangeRecord>,
   skipLeased: boolean,
 ): Promise<UndoPlan> {
-  const changedKeys = [...last.keys()].sort();
+  const changedKeys = [...last.keys()]
+    .filter((key) => !isIndexValidityKey(key) || last.get(key)?.deleted !== true)
+    .sort();
   const before = await readRecordsAt(calls, changedKeys, revision - 1);
   const expiries = await readExpiries(calls, before, skipLeased);
   const plan: UndoPlan = { keys: [], success: [], leasedKeys: [] };

@@ -3,15 +3,15 @@
 
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { buildPutCall, type Entry } from '../data/entries.js';
+import type { Entry } from '../data/entries.js';
 import { setParameters } from '../data/route.js';
 import { parseKey, formatKey, toHex, type ByteString } from '../text/bytes.js';
 import { describeLayout, findJsonError, plainLayout, toEditable } from '../text/editable.js';
 import { formatCount } from '../text/format.js';
-import { confirmAction } from '../ui/action.js';
 import { Badge, Notice, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { dropSavedDraft, newKeyDraftId, setDraft, parseDraft, type Draft } from './drafts.js';
+import { confirmPut } from './indexed-writes.js';
 
 interface EditorProps {
   readonly id: ByteString;
@@ -121,7 +121,7 @@ function confirmSave(id: ByteString, draft: Draft, base: Entry | null): string |
     return `The value has ${formatCount(value.length)} bytes, over the limit of ${formatCount(valueBytesMax)}.`;
   const condition = base === null ? 'it does not exist' : `it is still at revision ${formatCount(base.modRevision)}`;
   const jsonError = findJsonError((base ?? draft.baseEntry)?.value, value);
-  confirmAction({
+  const action = {
     title: 'Save key',
     details: (
       <>
@@ -135,7 +135,6 @@ function confirmSave(id: ByteString, draft: Draft, base: Entry | null): string |
         <DiffView before={base?.value} after={value} />
       </>
     ),
-    call: buildPutCall(key, value, base),
     confirmLabel: jsonError ? 'Save anyway' : 'Save',
     isDangerous: jsonError !== undefined,
     successMessage: 'The key was saved.',
@@ -144,6 +143,7 @@ function confirmSave(id: ByteString, draft: Draft, base: Entry | null): string |
     onDone: () => {
       if (dropSavedDraft(id, draft) && id === newKeyDraftId) setParameters({ key, new: undefined });
     },
-  });
+  };
+  confirmPut(action, key, value, base);
   return undefined;
 }

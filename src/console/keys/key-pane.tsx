@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatBytes, formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
-import { buildDeleteCall, parseEntry, buildPutCall, readEntry, type Entry } from '../data/entries.js';
+import { buildDeleteCall, parseEntry, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { formatKey, type ByteString } from '../text/bytes.js';
@@ -14,6 +14,7 @@ import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } fr
 import { DiffView, ValueView } from '../ui/values.js';
 import { draftByKey, startEdit, startNewKey } from './drafts.js';
 import { Editor, LeaseWarning } from './editor.js';
+import { confirmPut } from './indexed-writes.js';
 
 const versionsPerPage = 20;
 const timeLeftPollMs = 2_000;
@@ -159,7 +160,7 @@ function Versions({ name, current }: { readonly name: ByteString; readonly curre
 }
 
 function confirmRestore(old: Entry, current: Entry | null): void {
-  confirmAction({
+  const action = {
     title: 'Restore version',
     details: (
       <>
@@ -171,8 +172,8 @@ function confirmRestore(old: Entry, current: Entry | null): void {
         <DiffView before={current?.value} after={old.value} />
       </>
     ),
-    call: buildPutCall(old.key, old.value, current),
     confirmLabel: 'Restore',
     successMessage: 'The version was restored.',
-  });
+  };
+  confirmPut(action, old.key, old.value, current);
 }

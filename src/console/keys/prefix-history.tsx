@@ -2,6 +2,7 @@
 
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { isIndexValidityKey } from '../../base/index-registration.js';
 import { asApiError, getJson } from '../data/api.js';
 import { parseEntry, type Entry } from '../data/entries.js';
 import { readRunningTtls } from '../data/leases.js';
@@ -9,13 +10,13 @@ import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { formatKey, toBytesField, type ByteString } from '../text/bytes.js';
-import { buildJsonCall } from '../text/curl.js';
 import { formatCount, pluralize } from '../text/format.js';
 import { findReadableSpan, type Span } from '../text/spans.js';
-import { confirmAction, showToast } from '../ui/action.js';
+import { showToast } from '../ui/action.js';
 import { Badge, Card, EmptyState, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
 import { GrantSelector, PrefixField } from './screen.js';
+import { confirmWrites } from './indexed-writes.js';
 
 interface RevisionRange {
   readonly current: number;
@@ -204,7 +205,9 @@ async function confirmRestore(selected: readonly Difference[], revision: number,
     : `It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`;
   const differences = selected
     .map((one) => (skipsLeased && becomesPermanent(one) ? { ...one, pastEntry: undefined } : one))
-    .filter(({ pastEntry, currentEntry }) => pastEntry !== undefined || currentEntry !== undefined);
+    .filter(({ key, pastEntry, currentEntry }) =>
+      pastEntry === undefined ? currentEntry !== undefined : !isIndexValidityKey(key),
+    );
   if (differences.length === 0) return showToast('There is nothing to restore while leased keys are skipped.');
   const conditions = differences.map(({ key, currentEntry }) => ({
     ...toBytesField('key', key),
@@ -221,7 +224,7 @@ async function confirmRestore(selected: readonly Difference[], revision: number,
         },
   );
   const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;
-  confirmAction({
+  const action = {
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <p>
@@ -230,9 +233,10 @@ async function confirmRestore(selected: readonly Difference[], revision: number,
         {leased > 0 && ` ${leaseNote}`}
       </p>
     ),
-    call: buildJsonCall('POST', '/v1/txn', { compare: conditions, success }),
     confirmLabel: 'Restore',
     successMessage: `Restored ${pluralize(differences.length, 'key')}.`,
     isDangerous: deleted > 0,
-  });
+  };
+  const written = differences.filter(({ pastEntry }) => pastEntry !== undefined).map(({ key }) => key);
+  confirmWrites(action, written, { compare: conditions, success });
 }

@@ -227,11 +227,14 @@ test.for(['revert', 'undo'])('%s brings back an indexed collection as the guide 
   const users = plain.indexed(indexPrefix, { email: { key: ({ email }) => [email], unique: true } });
   await users.put('1', { email: 'ada@example.com' });
   const { revision } = await users.put('1', { email: 'wrong@example.com' });
-  if (command === 'revert') {
-    // A later write keeps the record's entry from being reverted.
-    await kv.put((await kv.range({ prefix: `${indexPrefix}email/s` }).all())[0]?.key ?? '', '');
-    await kvorum(`revert --prefix ${prefix} --prefix ${indexPrefix} --from ${revision - 1} --to ${revision} --yes`);
-  } else await kvorum(`undo ${revision}`);
+  const period = `revert --prefix ${prefix} --from ${revision - 1} --to ${revision}`;
+  const refused = await kvorum(command === 'undo' ? `undo ${revision}` : `${period} --yes`);
+  expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining('--invalidate-indexes') });
+  expect(await users.getBy('email', 'wrong@example.com')).toMatchObject({ id: '1' });
+  await kvorum(
+    command === 'undo' ? `undo ${revision} --invalidate-indexes` : suggestedCommand((await kvorum(period)).stdout),
+  );
+  await expect(users.getBy('email', 'ada@example.com')).rejects.toThrow('reindex()');
   expect(await users.reindex()).toMatchObject({ duplicates: [], skipped: [] });
   expect(await users.getBy('email', 'ada@example.com')).toMatchObject({ id: '1' });
   expect(await kv.count({ prefix: `${indexPrefix}email/s` })).toBe(1);

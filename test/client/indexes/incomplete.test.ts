@@ -98,6 +98,23 @@ test('an index without a registration, as 0.9.0 has left it, works and is regist
     await expect(users.page('email')).rejects.toMatchObject(notBuilt);
   }));
 
+test('an undo that restores a record needs invalidateIndexes, and never makes an index built again', () =>
+  withCluster(async (kv) => {
+    const users = indexedUsers(kv);
+    await users.put('0', { email: 'bob' });
+    await kv.undo((await users.put('1', ada)).revision);
+    const { revision } = await plainUsers(kv).delete('0');
+    await users.reindex();
+    await expect(kv.undo(revision)).rejects.toThrow(/records of users\/ without their indexes; pass invalidateIndexes/);
+    expect(await kv.undo(revision, { invalidateIndexes: true })).toMatchObject({ keys: 1 });
+    await expect(users.page('email')).rejects.toMatchObject(notBuilt);
+    await users.reindex();
+    const plain = await plainUsers(kv).put('1', ada);
+    await plainUsers(kv).put('2', { email: 'eve' });
+    await kv.undo(plain.revision);
+    await expect(users.page('email')).rejects.toMatchObject(notBuilt);
+  }));
+
 test('a plain put takes one request, which is traced as a put, and keeps its order', () =>
   withCluster(async (kv) => {
     await indexedUsers(kv).put('0', { email: 'bob' });

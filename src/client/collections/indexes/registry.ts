@@ -1,11 +1,10 @@
 // The registration of a collection's indexes, through which a writer that does not declare an index marks it as not built.
 
 import { KvorumError } from '../../../base/errors.js';
-import { registrationKeysOf } from '../../../base/index-registration.js';
+import { prefixLengthMax, registrationKeysOf } from '../../../base/index-registration.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { PrefixRights, Rights } from '../../access/prefix-rights.js';
 import * as check from '../../arguments.js';
-import { storeLimits } from '../../engine/limits.js';
 import type { Entry } from '../../entry.js';
 import { findScopeControl } from '../../transactions/control.js';
 import type { TransactionScope } from '../../transactions/types.js';
@@ -29,7 +28,7 @@ export class IndexRegistry {
   constructor(recordPrefix: string, rights: PrefixRights) {
     ({ listKey: this.listKey, validKey: this.validKey } = registrationKeysOf(recordPrefix));
     this.#rights = rights;
-    this.#fits = Buffer.byteLength(this.validKey) <= storeLimits.keyBytesMax;
+    this.#fits = recordPrefix.length <= prefixLengthMax;
   }
 
   /** The client's rights to the registration. It is a promise only for the first calls of a client with credentials. */
