@@ -3,7 +3,6 @@
 // revision to a source revision.
 
 import { KvorumError, type RangeSelection } from '../client/index.js';
-import { omitUndefined } from '../client/calls/undefined-fields.js';
 import { tryDecodeUtf8, bytesToJson } from '../base/escapes.js';
 
 /** The key of the mirror record. It is an ordinary key, but it is never mirrored. */
@@ -44,11 +43,12 @@ export function encodeRange(range: RangeSelection = {}): EncodedRange {
 }
 
 export function decodeRange(range: EncodedRange): RangeSelection {
-  const bound = (name: string): Uint8Array | string | undefined => {
+  const fields = (['prefix', 'start', 'end'] as const).flatMap((name) => {
     const base64 = range[`${name}Base64`];
-    return base64 === undefined ? range[name] : Buffer.from(base64, 'base64');
-  };
-  return omitUndefined({ prefix: bound('prefix'), start: bound('start'), end: bound('end') });
+    const bound = base64 === undefined ? range[name] : Buffer.from(base64, 'base64');
+    return bound === undefined ? [] : [[name, bound] as const];
+  });
+  return Object.fromEntries(fields);
 }
 
 export function encodeRecord({ through, ...facts }: MirrorRecord): Uint8Array {

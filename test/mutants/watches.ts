@@ -101,8 +101,8 @@ export const watchMutants: readonly Mutant[] = [
     edits: [
       {
         file: subscription,
-        find: 'const position = more ? { revision, sub: changes.at(-1)?.sub } : { revision };',
-        replace: 'const position = { revision };',
+        find: 'this.cursor = more ? { revision, sub: changes.at(-1)?.sub } : { revision };',
+        replace: 'this.cursor = { revision };',
       },
     ],
   },

@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import type { PutOperation, TransactionOperation } from '../../kv/commands.js';
+import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 
 export interface CompanionDelete {
   readonly key: ByteString;
@@ -29,4 +30,18 @@ export function companionOf(options: object): CompanionDelete | undefined {
 export function keepCompanion<Options extends object>(checked: Options, given: object): Options {
   const companion = companionOf(given);
   return companion === undefined ? checked : { ...checked, [companionDelete]: companion };
+}
+
+/** The response that a put would have had, from that of a transaction whose failure branch reads the put's key. */
+export function toPutResponse({ requestId, revision, path, results }: TransactionResponse): WriteResponse {
+  const succeeded = path.charCodeAt(0) === 1;
+  const current = succeeded ? undefined : results[0]?.records[0];
+  return {
+    kind: 'written',
+    requestId,
+    code: succeeded ? 'OK' : 'CONFLICT',
+    revision,
+    count: Number(succeeded),
+    current,
+  };
 }

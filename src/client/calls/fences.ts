@@ -6,10 +6,13 @@ import { fromByteString } from '../../base/bytes.js';
 import type { Guard as CommandGuard, Revision } from '../../kv/commands.js';
 import { checkGuard } from '../arguments.js';
 import type { Guard, WriteOptions } from '../options.js';
-import { sharedValue } from '../runtime/shared-state.js';
+
+type FenceStorage = AsyncLocalStorage<readonly Fence[] | undefined>;
 
 /** The enclosing fences, innermost first. All copies of the package share it, so that any kit can leave them. */
-const enclosingFences = sharedValue('enclosingFences', () => new AsyncLocalStorage<readonly Fence[] | undefined>());
+const enclosingFences = ((globalThis as unknown as Record<symbol, FenceStorage | undefined>)[
+  Symbol.for('kvorum.enclosingFences')
+] ??= new AsyncLocalStorage());
 
 /** One run of a function under a lock. */
 export class Fence {

@@ -4,8 +4,7 @@
 import { tracingChannel } from 'node:diagnostics_channel';
 import { KvorumError } from '../../base/errors.js';
 import { withTraceContext, conflictError, callContext } from './call-errors.js';
-import type { PutWithCompanion } from './companion-delete.js';
-import { toWriteResponse } from './guarded-writes.js';
+import { toPutResponse, type PutWithCompanion } from './companion-delete.js';
 import type { EngineRequest, EngineResult } from '../engine/requests.js';
 
 /** The message of the tracing channel `kvorum.request`. All events of one request receive the same object. */
@@ -46,7 +45,7 @@ export function traceRequest(request: EngineRequest, pending: Promise<EngineResu
   if (request.kind === 'transaction' && 'put' in request.operation) {
     const operation = request.operation as PutWithCompanion;
     const written = pending.then((result) =>
-      result instanceof KvorumError || result.kind !== 'transacted' ? result : toWriteResponse(operation, result),
+      result instanceof KvorumError || result.kind !== 'transacted' ? result : toPutResponse(result),
     );
     return traceRequest({ ...request, kind: 'write', operation: operation.put }, written);
   }

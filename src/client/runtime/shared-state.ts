@@ -3,11 +3,6 @@
 
 /** Returns the same map in every copy. A release that changes the form of the values must change the name. */
 export function sharedWeakMap<Key extends object, Value>(name: string): WeakMap<Key, Value> {
-  return sharedValue(name, () => new WeakMap<Key, Value>());
-}
-
-/** Returns the same value in every copy. The first one creates it. */
-export function sharedValue<Value>(name: string, create: () => Value): Value {
-  const registry = globalThis as unknown as Record<symbol, Value | undefined>;
-  return (registry[Symbol.for(`kvorum.${name}`)] ??= create());
+  const registry = globalThis as unknown as Record<symbol, WeakMap<Key, Value> | undefined>;
+  return (registry[Symbol.for(`kvorum.${name}`)] ??= new WeakMap());
 }

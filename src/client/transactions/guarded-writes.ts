@@ -12,12 +12,17 @@ import type {
   TransactionStep,
 } from '../../kv/commands.js';
 import type { TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
-import type { Requester } from '../history/calls.js';
-import type { WriteOptions } from '../options.js';
-import { buildOutcome } from '../transactions/operations.js';
-import { formatKey } from './call-errors.js';
-import { companionOf, type CompanionDelete, type PutWithCompanion } from './companion-delete.js';
-import { commandGuardOf, FencedGuard } from './fences.js';
+import { formatKey } from '../calls/call-errors.js';
+import { companionOf, toPutResponse, type CompanionDelete, type PutWithCompanion } from '../calls/companion-delete.js';
+import { commandGuardOf, FencedGuard } from '../calls/fences.js';
+import type { EngineTransaction, EngineWrite } from '../engine/requests.js';
+import type { CallOptions, WriteOptions } from '../options.js';
+import { buildOutcome } from './operations.js';
+
+interface WriteCalls {
+  write(request: EngineWrite, options: CallOptions): Promise<WriteResponse | KvorumError>;
+  commit(request: EngineTransaction, options: CallOptions): Promise<TransactionResponse | KvorumError>;
+}
 
 /** Reports a failed guard to its lock, and returns the error for the write. */
 type GuardFailureHandler = (guard: Guard, error: KvorumError) => Promise<KvorumError>;
@@ -25,13 +30,13 @@ type GuardFailureHandler = (guard: Guard, error: KvorumError) => Promise<KvorumE
 const fenceAdvice =
   'a write inside withLock or lead needs that lock; pass guard: null if it does not, as in a cleanup or a shared batcher';
 
-/** Like `Requester.call`, its methods resolve with the error of a failed request. */
+/** Its methods resolve with the error of a failed request. */
 export class GuardedWrites {
-  readonly #call: Requester['call'];
+  readonly #calls: WriteCalls;
   readonly #onGuardFailed: GuardFailureHandler;
 
-  constructor(call: Requester['call'], onGuardFailed: GuardFailureHandler) {
-    this.#call = call;
+  constructor(calls: WriteCalls, onGuardFailed: GuardFailureHandler) {
+    this.#calls = calls;
     this.#onGuardFailed = onGuardFailed;
   }
 
@@ -43,14 +48,14 @@ export class GuardedWrites {
 
   #writeAlone(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
     const guard = commandGuardOf(options);
-    if (guard === undefined) return this.#call<'write'>({ kind: 'write', operation }, options);
+    if (guard === undefined) return this.#calls.write({ kind: 'write', operation }, options);
     if (listOtherGuards(options).length > 0) return this.#writeWithOtherGuards(operation, guard, options);
     return this.#writeWithGuard(operation, guard, options);
   }
 
   commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse | KvorumError> {
     const guard = commandGuardOf(options);
-    if (guard === undefined) return this.#call<'transaction'>({ kind: 'transaction', operation }, options);
+    if (guard === undefined) return this.#calls.commit({ kind: 'transaction', operation }, options);
     return this.#commitWithGuards(operation, guard, options);
   }
 
@@ -59,7 +64,7 @@ export class GuardedWrites {
     guard: Guard,
     options: WriteOptions,
   ): Promise<WriteResponse | KvorumError> {
-    const response = await this.#call<'write'>({ kind: 'write', operation, guard }, options);
+    const response = await this.#calls.write({ kind: 'write', operation, guard }, options);
     return response instanceof KvorumError ? this.#explain(response, guard, options) : response;
   }
 
@@ -69,7 +74,7 @@ export class GuardedWrites {
     options: WriteOptions,
   ): Promise<TransactionResponse | KvorumError> {
     const request = { kind: 'transaction', operation: withOtherGuards(operation, options), guard } as const;
-    const response = await this.#call<'transaction'>(request, options);
+    const response = await this.#calls.commit(request, options);
     if (response instanceof KvorumError) return this.#explain(response, guard, options);
     const others = listOtherGuards(options);
     if (others[0] === undefined) return response;
@@ -140,12 +145,10 @@ function toTransaction(operation: ClientOperation): TransactionOperation | undef
   return operation.kind === 'put' || operation.kind === 'delete' ? toConditionalSteps(operation, []) : undefined;
 }
 
-export function toWriteResponse(transaction: TransactionOperation, response: TransactionResponse): WriteResponse {
-  const { succeeded, results } = buildOutcome(transaction, response);
-  const { requestId, revision } = response;
-  const current = succeeded ? undefined : response.results[0]?.records[0];
-  const count = results[0]?.deleted ?? Number(succeeded);
-  return { kind: 'written', requestId, code: succeeded ? 'OK' : 'CONFLICT', revision, count, current };
+function toWriteResponse(transaction: TransactionOperation, response: TransactionResponse): WriteResponse {
+  const written = toPutResponse(response);
+  const deleted = buildOutcome(transaction, response).results[0]?.deleted;
+  return deleted === undefined ? written : { ...written, count: deleted };
 }
 
 /** `others` share the write's condition. If that fails, the transaction reads the current entry. */
