@@ -1,12 +1,8 @@
 // Reads and writes JSON without changing the digits of an integer. Programs in other languages store 64-bit integers,
 // which `JSON.parse` rounds.
 
-declare global {
-  interface JSON {
-    /** TypeScript's library lacks this function. */
-    rawJSON(text: string): unknown;
-  }
-}
+/** TypeScript's library lacks this function. */
+const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };
 
 /** Every integer of up to 15 digits survives. Digits after a quote or a decimal point are not an integer. */
 const longIntegerPattern = /(?:^|[\s:,[-])\d{16}/;
@@ -23,7 +19,7 @@ export function parseExactly(text: string, found: bigint[] = []): unknown {
 
 /** Like `JSON.parse`, but a number that `JSON.stringify` would spell differently becomes a token that it writes as it was. */
 export function parseVerbatim(text: string): unknown {
-  return parseWithNumbers(text, (number, source) => (String(number) === source ? number : JSON.rawJSON(source)));
+  return parseWithNumbers(text, (number, source) => (String(number) === source ? number : rawJSON(source)));
 }
 
 /** Like `JSON.stringify`, but also writes the bigints that `parseExactly` returns. */
@@ -33,7 +29,7 @@ export function stringifyExactly(value: unknown): string | undefined {
   } catch {
     // A replacer is several times slower, so it is used only after a failure. Any other failure repeats itself.
     return JSON.stringify(value, (_name, part: unknown) =>
-      typeof part === 'bigint' && !keepsDigits(String(part)) ? JSON.rawJSON(String(part)) : part,
+      typeof part === 'bigint' && !keepsDigits(String(part)) ? rawJSON(String(part)) : part,
     );
   }
 }

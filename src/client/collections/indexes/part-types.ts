@@ -25,7 +25,7 @@ const typeNames: Readonly<Record<string, string>> = { s: 'string', n: 'number', 
 
 export class PartTypes {
   readonly #index: NamedIndex;
-  /** The types of the leading parts of the entries that queries have seen, such as `s` and `sd`. They need no check. */
+  /** The types of the leading parts of the entries that queries have seen, with one letter for each part. They need no check. */
   readonly #seen = new Set<string>();
 
   constructor(index: NamedIndex) {
