@@ -145,8 +145,9 @@ export class TestCluster implements AsyncDisposable {
 
   /** Sets the wall clocks of the nodes and of the clients, of which there must be none yet. */
   #setDate(dateMs: number): void {
+    const nodesOffsetMs = this.#clocks.wallOffsetMs + this.#nodeWallOffsetMs;
     this.#clocks.wallOffsetMs = dateMs - Math.floor(this.now);
-    this.#membership.jumpWallClocks(this.#clocks.wallOffsetMs - wallStartMs);
+    this.#membership.jumpWallClocks(this.#clocks.wallOffsetMs - nodesOffsetMs);
     this.#nodeWallOffsetMs = 0;
   }
 

@@ -473,7 +473,7 @@ describe('ids and time', () => {
     expect([await first.reschedule(0), await failing.reschedule(0)]).toEqual([false, false]);
     expect(Math.floor((Number((await failing.status())?.dueMs) - startMs) / 1_000)).toBe(93);
     await expect(first.reschedule(NaN)).rejects.toThrow('the new time of reschedule must be a date');
-    expect(() => new Retry({ afterMs: -1 })).toThrow('afterMs must be an integer');
+    expect(() => new Retry({ afterMs: Infinity })).toThrow('afterMs must be an integer');
   });
 
   test.each([-1, 1])('a clock that is wrong by %i days moves no timer and expires no id', async (days) => {
