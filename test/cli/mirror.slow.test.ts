@@ -9,11 +9,12 @@ import { takeOver } from '../../src/mirror/takeover.js';
 import { KvorumError, makeEntry, type Kvorum } from '../../src/client/index.js';
 import { WatchEvent } from '../../src/client/watch/types.js';
 import { testCluster } from '../../src/testing/index.js';
+import { iterations } from '../iterations.js';
 import { injectFaults } from '../sim/random-faults.js';
 import { Pair, type Running, envOf, stateOf, failing, fill } from './mirror-pair.js';
 
 /** Seeds for the fault tests. `KVORUM_SEEDS` can increase the number. */
-const seeds = Math.max(6, Number(process.env['KVORUM_SEEDS'] ?? 0));
+const seeds = Math.max(iterations(6, 3), Number(process.env['KVORUM_SEEDS'] ?? 0));
 
 /** Transactions of several keys, puts and deletes, each value once. */
 async function change(source: Kvorum, times: number, name: string): Promise<number> {

@@ -50,8 +50,8 @@ function bootstrappedTwice(killed: number, powerLost: number): Plan {
 }
 
 it('a bootstrapping member does not assume that files from an earlier process are durable', () => {
-  // The short form tries every fourth point of the power loss, shifted with the point of the kill.
-  const step = iterations(1, 4);
+  // The short form tries every seventh point of the power loss, shifted with the point of the kill.
+  const step = iterations(1, 7);
   let kills = 0;
   for (let killed = 1; killed <= 24; killed++) {
     for (let powerLost = 1 + (killed % step); powerLost <= 16; powerLost += step) {

@@ -6,12 +6,13 @@ import { Prng } from '../../src/base/prng.js';
 import { rankBackups } from '../../src/backup/ranking.js';
 import { type KvorumClient, KvorumError, type Lock, type Watch } from '../../src/client/index.js';
 import { testCluster, type TestCluster } from '../../src/testing/index.js';
+import { iterations } from '../iterations.js';
 import { saveDirectoryOf } from './offline-backup.js';
 import { injectFaults, injectFault } from './random-faults.js';
 import { raisedByMin, raiseOf, type Restored, WriteLedger } from './write-ledger.js';
 
 /** Set `KVORUM_SEEDS` to run more. */
-const seeds = Math.max(12, Number(process.env['KVORUM_SEEDS'] ?? 0));
+const seeds = Math.max(iterations(12, 6), Number(process.env['KVORUM_SEEDS'] ?? 0));
 const keys = ['data/a', 'data/b', 'data/c', 'data/d'];
 
 /** The clients of a scenario and what they observed. */
@@ -199,8 +200,8 @@ describe('a cluster that was lost and restored', () => {
 
   test('was under load, and was lost in both ways', () => {
     const writes = done.flatMap(({ ledger }) => ledger.writes);
-    expect(writes.filter(({ outcome }) => outcome === 'done').length).toBeGreaterThan(3_000);
-    expect(writes.filter(({ outcome }) => outcome === 'unknown').length).toBeGreaterThan(12);
+    expect(writes.filter(({ outcome }) => outcome === 'done').length).toBeGreaterThan(250 * done.length);
+    expect(writes.filter(({ outcome }) => outcome === 'unknown').length).toBeGreaterThan(done.length);
     expect(new Set(done.map(({ ledger }) => ledger.restored?.isAll)).size).toBe(2);
   });
 

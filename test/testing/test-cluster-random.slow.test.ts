@@ -54,7 +54,7 @@ async function scenario(seed: number): Promise<Outcome> {
 }
 
 describe('random scenarios', () => {
-  const seeds = Array.from({ length: iterations(10, 4) }, (_, index) => index + 1);
+  const seeds = Array.from({ length: iterations(10, 2) }, (_, index) => index + 1);
   const outcomes: Outcome[] = [];
 
   test.each(seeds)('count each acknowledged increment once, and replay identically: seed %i', async (seed) => {

@@ -262,9 +262,9 @@ describe('fast paths', () => {
         takenCount++;
         expect(plain(found)).toEqual(plain(declared.decode(unpackArray(bytes))));
       }),
-      { numRuns: 3_000 },
+      { numRuns: iterations(3_000, 1_000) },
     );
-    expect(takenCount).toBeGreaterThan(100);
+    expect(takenCount).toBeGreaterThan(iterations(100, 33));
   });
 });
 

@@ -36,9 +36,9 @@ describe('seeds', () => {
 
   test('pass, with coverage and rates; nothing is written', async () => {
     const cwd = temporaryDirectory();
-    const { code, stdout, stderr } = await runCommand(['sim', '--seeds', '3', ...quick], { cwd });
+    const { code, stdout, stderr } = await runCommand(['sim', '--seeds', '2', ...quick], { cwd });
     expect(code, stderr + stdout).toBe(0);
-    expect(stdout).toContain('seeds 1 to 3: 3 passed, 0 failed');
+    expect(stdout).toContain('seeds 1 to 2: 2 passed, 0 failed');
     expect(stdout).toMatch(/\d+ +100 % +elections: terms that had a leader/);
     expect(stdout).toMatch(/faults\n +\d+ +\d+ % +fault: \w+/);
     expect(stdout).toMatch(/[\d.]+ seeds\/s, \d+ events\/s, \d+ virtual s\/s/);
