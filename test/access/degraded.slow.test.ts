@@ -74,7 +74,7 @@ async function expectClosed(calls: readonly Call[]): Promise<void> {
   expect(wrong.map(({ name }) => name)).toEqual([]);
 }
 
-// rights.test.ts runs the native protocol in these states.
+// rights.slow.test.ts runs the native protocol in these states.
 describe.each([
   ['HTTP', protocols.http],
   ['etcd', protocols.etcd],

@@ -139,53 +139,6 @@ describe('delete range', () => {
     const range = { start: 'L/', end: 'L0', limit: 1, reverse: false };
     expect(() => bench.machine.provideRecords(range, [])).toThrow(/no entry/);
   });
-
-  it('rejects more than 10,000 keys without an effect, in memory or in the store', () => {
-    const bench = new Bench();
-    const keys = Array.from({ length: kvLimits.commandKeysMax + 5 }, (_, i) => `k${String(i).padStart(6, '0')}`);
-    bench.runAll(keys.map((key) => put(key, key)));
-    const results: unknown[] = [];
-    const attempt = (): void => {
-      const { revision, contentHash } = bench.machine;
-      results.push({ ...bench.run(deleteRange('', undefined)), revision: undefined });
-      expect(bench.machine.revision).toBe(revision);
-      expect(bench.machine.contentHash).toBe(contentHash);
-    };
-    attempt();
-    bench.write();
-    attempt();
-    bench.runAll([del('k000000'), del('k000003'), put('k1', '')]);
-    attempt();
-    bench.write();
-    attempt();
-    const refused = { code: 'TOO_LARGE', revision: undefined, count: kvLimits.commandKeysMax + 1 };
-    expect(results).toEqual([refused, refused, refused, refused]);
-    bench.runAll(keys.slice(10, 14).map((key) => del(key)));
-    expect(bench.run(deleteRange('', undefined))).toMatchObject({
-      code: 'OK',
-      count: kvLimits.commandKeysMax,
-    });
-    expect(bench.count()).toBe(0);
-  });
-
-  it('keeps fetching past stored keys that the memtables have deleted', () => {
-    const bench = new Bench();
-    const keys = Array.from({ length: 12_000 }, (_, i) => `k${String(i).padStart(6, '0')}`);
-    bench.runAll(keys.map((key) => put(key, '')));
-    bench.write();
-    bench.runAll(keys.slice(0, 11_990).map((key) => del(key)));
-    expect(bench.run(deleteRange('', undefined))).toMatchObject({ code: 'OK', count: 10 });
-    expect(bench.machine.contentHash).toBe('0'.repeat(16));
-  });
-
-  it('rejects keys totalling more than 8 MiB', () => {
-    const bench = new Bench();
-    const keys = Array.from({ length: 2_049 }, (_, i) => String(i).padStart(kvLimits.keyBytesMax, '0'));
-    bench.runAll(keys.map((key) => put(key, '')));
-    expect(bench.run(deleteRange('', undefined))).toMatchObject({ code: 'TOO_LARGE', count: 2_049 });
-    bench.run(del(keys[5] ?? ''));
-    expect(bench.run(deleteRange('', undefined))).toMatchObject({ code: 'OK', count: 2_048 });
-  });
 });
 
 describe('entries', () => {

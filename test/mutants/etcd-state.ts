@@ -2,7 +2,7 @@
 
 import type { KillingTest, Mutant } from './mutant.js';
 
-const level = (name: string): KillingTest => ({ file: 'test/kv/etcd-level.test.ts', name });
+const level = (name: string): KillingTest => ({ file: 'test/kv/etcd-level.slow.test.ts', name });
 const auth = (name: string): KillingTest => ({ file: 'test/gateway/etcd/auth.slow.test.ts', name });
 
 export const etcdStateMutants: readonly Mutant[] = [

@@ -92,7 +92,7 @@ export const readLevelMutants: readonly Mutant[] = [
   {
     id: 'V8',
     name: 'a read is sent to a follower before it has responded to a ping',
-    test: { file: 'test/client/read-routing.test.ts', name: 'a node that has fallen silent is not tried' },
+    test: { file: 'test/client/read-routing.slow.test.ts', name: 'a node that has fallen silent is not tried' },
     edits: [{ file: 'client/engine/liveness.ts', find: 'this.receivedAtMs > sinceMs', replace: 'sinceMs > 0' }],
   },
   {

@@ -4,7 +4,7 @@ import type { KillingTest, Mutant } from './mutant.js';
 
 const writer = 'kv/backup/writer.ts';
 const offset = 'kv/backup/revision-offset.ts';
-const pastMoment = (name: string): KillingTest => ({ file: 'test/kv/backup-moment.test.ts', name });
+const pastMoment = (name: string): KillingTest => ({ file: 'test/kv/backup-moment.slow.test.ts', name });
 const saved = (name: string): KillingTest => ({ file: 'test/kv/backup.test.ts', name });
 /** A test that restores a backup. */
 const scenario: KillingTest = {
@@ -203,7 +203,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV1',
     name: 'a restore trusts the clock above a cluster that was ahead of it',
     test: {
-      file: 'test/server/backup/restore-moment.test.ts',
+      file: 'test/server/backup/restore-moment.slow.test.ts',
       name: "another cluster's backup needs no margin if it kept to the clock; short: false",
     },
     edits: [{ file: 'kv/backup/revision-offset.ts', find: 'return wasWithinRule &&', replace: 'return' }],
@@ -212,7 +212,7 @@ export const restoreMutants: readonly Mutant[] = [
     id: 'RCV2',
     name: 'a restore trusts the times of a wrong clock',
     test: {
-      file: 'test/server/backup/restore-moment.test.ts',
+      file: 'test/server/backup/restore-moment.slow.test.ts',
       name: 'a time is refused if the logged time was ahead, and a revision is not',
     },
     edits: [{ file: 'server/backup/moment-source.ts', find: 'if (period !== undefined)', replace: 'if (false)' }],
