@@ -41,6 +41,5 @@ function parseWithNumbers(text: string, convert: (number: number, source: string
 }
 
 function keepsDigits(integer: string): boolean {
-  const significantDigits = (text: string): string => text.replace(/e.*|[-.]/g, '').replace(/(?<!0)0+$/, '');
-  return significantDigits(Number(integer).toExponential()) === significantDigits(integer);
+  return String(Number(integer)) === integer;
 }

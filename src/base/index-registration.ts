@@ -26,9 +26,19 @@ export function isRegistrationKey(key: string): boolean {
   return (key.endsWith('.indexes') || key.endsWith('.indexes.valid')) && registrationKeyPattern.test(key);
 }
 
-/** Whether the key vouches for the indexes of a collection. Only a build may create it, so tools never restore it. */
+/** Whether the key vouches for the indexes of a collection. Only the indexed collection may create it. */
 export function isIndexValidityKey(key: string): boolean {
   return key.endsWith('.valid') && isRegistrationKey(key);
+}
+
+/** Whether a key with this value shows if an index is built. An old version of it could call an incomplete index built. */
+export function isIndexStatus(key: string, value: () => string): boolean {
+  return isRegistrationKey(key) || (key.endsWith('.state') && /^(?:building|ready|unique|drop) ./s.test(value()));
+}
+
+/** Reads the value of a `listKey`. */
+export function listStateKeys(list: string): string[] {
+  return list.split('\n').filter((key) => key.endsWith('.state'));
 }
 
 /** The prefixes of all collections that could hold the key. A prefix ends in a separator, and an id is not empty. */

@@ -2,7 +2,7 @@
 // appears once and the memory does not grow with their number.
 
 import { isSameBytes, prefixEnd, toByteString, type ByteString } from '../base/bytes.js';
-import { isIndexValidityKey } from '../base/index-registration.js';
+import { isIndexStatus } from '../base/index-registration.js';
 import { reservedSpan } from '../kv/access/model.js';
 import type { KeyRecord, KeySpan, Revision } from '../kv/commands.js';
 import type { Period, PlannedKey } from './decision.js';
@@ -94,7 +94,7 @@ async function* findChangedKeys(store: RevertStore, span: KeySpan, period: Perio
     const { key } = first;
     const [existedAtStart, existedAtEnd] = [before?.key === key, after?.key === key];
     const isUnchanged = existedAtStart && existedAtEnd && before?.modRevision === after?.modRevision;
-    if (!isUnchanged && !(existedAtStart && isIndexValidityKey(key))) yield { key, existedAtStart, existedAtEnd };
+    if (!isUnchanged) yield { key, existedAtStart, existedAtEnd };
     if (existedAtStart) before = (await olds.next()).value;
     if (existedAtEnd) after = (await news.next()).value;
   }
@@ -111,7 +111,7 @@ async function* listKeys(
   return undefined;
 }
 
-/** Returns `undefined` for a key that the period only wrote again with its old value. */
+/** Returns `undefined` for a key that the period only wrote again with its old value, and for the status of an index. */
 async function readDifference(
   store: RevertStore,
   { key, existedAtStart, existedAtEnd }: ChangedKey,
@@ -119,6 +119,7 @@ async function readDifference(
   planRevision: Revision,
 ): Promise<KeyDifference | ChangedBack | undefined> {
   const before = existedAtStart ? (await store.calls.get(key, from)).record : undefined;
+  if (isIndexStatus(key, () => (before === undefined ? '' : toByteString(before.value)))) return undefined;
   const after = existedAtEnd ? (await store.calls.get(key, to)).record : undefined;
   if (before && after && before.leaseId === after.leaseId && isSameBytes(before.value, after.value)) {
     const isRewritten = before.createRevision === after.createRevision && after.version === before.version + 1;

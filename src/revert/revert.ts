@@ -1,7 +1,7 @@
 // The two phases of a revert, without their output. `prepareRevert` only reads, and `applyPlan` only needs its plan.
 
 import { fromByteString, type ByteString } from '../base/bytes.js';
-import { indexedPrefixesMethod } from '../client/history/indexed-prefixes.js';
+import { indexedPrefixesMethod, type IndexedPrefixes } from '../client/history/indexed-prefixes.js';
 import type { KitResource } from '../kit/overview/discovery.js';
 import { KeyOwners } from '../kit/overview/key-owner.js';
 import type { KeySpan, LeaseId, Revision } from '../kv/commands.js';
@@ -31,7 +31,7 @@ export class Tally {
   /** The leases of the TTLs that are restored. The cluster's limit on leases bounds them. */
   readonly restoredLeases = new Set<LeaseId>();
   /** The collections with a built index in which a plan restores records. */
-  readonly indexedPrefixes = new Set<string>();
+  readonly indexedPrefixes: IndexedPrefixes = new Map();
   total = 0;
 
   add(decision: Decision): void {
@@ -84,8 +84,8 @@ export async function prepareRevert(store: RevertStore, options: PrepareOptions)
     const keys = differences.map(({ planned }) => planned);
     const decisions = await store.decideAll(keys, { ...options, to: period.to });
     const restored = decisions.filter(({ outcome }) => outcome === 'restore').map(({ planned }) => planned.key);
-    for (const prefix of await store.client[indexedPrefixesMethod](restored, { signal: store.signal }))
-      tally.indexedPrefixes.add(prefix);
+    for (const indexed of await store.client[indexedPrefixesMethod](restored, { signal: store.signal }))
+      tally.indexedPrefixes.set(...indexed);
     for (const decision of decisions) {
       const {
         outcome,

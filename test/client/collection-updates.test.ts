@@ -169,6 +169,30 @@ test('they follow an object that moves to another field', async () => {
   expect(result).toEqual({ home: { city: 'Chur' }, former: home });
 });
 
+test('an object with another id does not take the fields at its path', async () => {
+  const schema = z.object({ owner: z.object({ id: z.string() }) });
+  const stored = { owner: { id: 'alice', email: 'a' } };
+  expect(await update(schema, stored, () => ({ owner: { id: 'bob' } }))).toEqual({ owner: { id: 'bob' } });
+});
+
+test('a clone keeps them when it moves, and is refused if it has also changed beyond recognition', async () => {
+  const Task = z.object({ title: z.string() });
+  const schema = z.object({ todo: z.array(Task), done: z.array(Task), a: Task, b: Task });
+  const [task, a, b] = ['x', 'a', 'b'].map((title) => ({ title, note: title }));
+  const stored = { todo: [task], done: [], a, b };
+  const move = (board) => ({ todo: [], done: board.todo, a: board.b, b: board.a });
+  expect(await update(schema, stored, (board) => move(structuredClone(board)))).toEqual(move(stored));
+  const changed = update(schema, stored, (board) => ({ ...board, todo: [], done: [{ title: 'y' }] }));
+  await expect(changed).rejects.toThrow('todo.0.note');
+});
+
+test('they stay with their element if upgrade converts its other fields', async () => {
+  const schema = z.object({ rows: z.array(z.object({ at: z.number() })) });
+  const upgrade = (old) => ({ rows: old.rows.map(({ at }) => ({ at: at + 1 })) });
+  const rows = (first) => ['A', 'B', 'C'].map((note, at) => ({ at: first + at, note }));
+  expect(await update(schema, { rows: rows(0) }, (same) => same, { version: 2, upgrade })).toEqual({ rows: rows(1) });
+});
+
 describe('an integer that a number would round', () => {
   const stored = '{"visits":0,"id":9007199254740993}';
   const Visits = z.object({ visits: z.number() });
@@ -202,7 +226,7 @@ describe('an integer that a number would round', () => {
   });
 
   test('is refused by json(), unlike the large numbers that JavaScript writes', async () => {
-    for (const text of [stored, '-9223372036854775808', '[ 9007199254740993 ]']) {
+    for (const text of [stored, '-9223372036854775808', '[ 9007199254740993 ]', `9${'0'.repeat(21)}`]) {
       await kv.put('id', text);
       const entry = await kv.get('id');
       expect(() => entry.json()).toThrow(/has the integer -?9\d+, which a number would round/);

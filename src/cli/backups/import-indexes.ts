@@ -8,7 +8,7 @@ import {
   describePrefixes,
   indexedPrefixesMethod,
   indexedRecordsError,
-  validKeysOf,
+  type IndexedPrefixes,
 } from '../../client/history/indexed-prefixes.js';
 import type { CallOptions, KvorumClient } from '../../client/index.js';
 import type { NumberedLine } from '../import/entry-lines.js';
@@ -19,7 +19,7 @@ export class ImportIndexes {
   readonly #options: CallOptions;
   readonly #mayInvalidate: boolean;
   /** The indexed collections that the batches so far belong to. */
-  readonly #prefixes = new Set<string>();
+  readonly #indexed: IndexedPrefixes = new Map();
   readonly #invalidated = new Set<string>();
   #hasSeenAllKeys = false;
   #hasSkippedValidKey = false;
@@ -34,7 +34,7 @@ export class ImportIndexes {
   async find(batch: readonly NumberedLine[]): Promise<NumberedLine[]> {
     if (!this.#hasSeenAllKeys) {
       const keys = batch.map(({ key }) => toByteString(key));
-      for (const prefix of await this.#client[indexedPrefixesMethod](keys, this.#options)) this.#prefixes.add(prefix);
+      for (const found of await this.#client[indexedPrefixesMethod](keys, this.#options)) this.#indexed.set(...found);
     }
     return batch.filter(({ key }) => this.#prefixesOf([key]).length > 0);
   }
@@ -57,7 +57,7 @@ export class ImportIndexes {
     if (prefixes.length > 0 && !this.#mayInvalidate)
       throw indexedRecordsError('the import', prefixes, 'add --invalidate-indexes');
     for (const prefix of prefixes) this.#invalidated.add(prefix);
-    return validKeysOf(prefixes);
+    return prefixes.flatMap((prefix) => this.#indexed.get(prefix) ?? []);
   }
 
   printAdvice(hasWritten: boolean): void {
@@ -67,8 +67,8 @@ export class ImportIndexes {
   }
 
   #prefixesOf(keys: readonly Uint8Array[]): string[] {
-    if (this.#prefixes.size === 0) return [];
+    if (this.#indexed.size === 0) return [];
     const candidates = keys.flatMap((key) => listRecordPrefixes(Buffer.from(key).toString()));
-    return [...this.#prefixes.intersection(new Set(candidates))];
+    return [...new Set(candidates).intersection(this.#indexed)];
   }
 }

@@ -3,7 +3,7 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { fromByteString, toByteString, type ByteString } from '../../base/bytes.js';
 import { escapeControls, escapeKey, parseKey } from '../../base/escapes.js';
-import { describePrefixes, indexedRecordsError, validKeysOf } from '../../client/history/indexed-prefixes.js';
+import { describePrefixes, indexedRecordsError } from '../../client/history/indexed-prefixes.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { applyPlan, type RevertWrites } from '../../revert/apply.js';
 import type { Period, PlannedKey, RevertRules } from '../../revert/decision.js';
@@ -210,7 +210,7 @@ function findKitObjection({ kit }: PlanSummary): string | undefined {
 }
 
 function describeIndexed({ indexedPrefixes }: Tally): string {
-  return escapeControls(describePrefixes([...indexedPrefixes]));
+  return escapeControls(describePrefixes([...indexedPrefixes.keys()]));
 }
 
 /** A revert cannot compute index entries. It marks the indexes again at its end, in case a build has run meanwhile. */
@@ -219,11 +219,11 @@ async function withInvalidIndexes(
   { tally }: Plan,
   write: () => Promise<void>,
 ): Promise<void> {
-  const prefixes = [...tally.indexedPrefixes];
+  const prefixes = [...tally.indexedPrefixes.keys()];
   if (prefixes.length === 0) return write();
   if (!flags.invalidateIndexes) throw indexedRecordsError('the revert', prefixes, 'add --invalidate-indexes');
   const invalidate = async (): Promise<void> => {
-    for (const key of validKeysOf(prefixes)) await store.client.delete(key);
+    for (const key of [...tally.indexedPrefixes.values()].flat()) await store.client.delete(key);
   };
   await invalidate();
   printMessage(`after the revert, call reindex() on ${describeIndexed(tally)}`);

@@ -7,6 +7,8 @@ import type { TransactionResponse, WriteResponse } from '../../wire/clients/resp
 
 export interface CompanionDelete {
   readonly key: ByteString;
+  /** A promise while the client does not know yet whether it may delete the key. */
+  readonly isAllowed: true | Promise<boolean>;
   /** Called if the cluster refuses the pair for lack of a right or of a format level. The put is then sent alone. */
   onRefused(): void;
 }

@@ -89,7 +89,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     this.#prefixBytes = checkPrefix(prefix, 'prefix', 'users/');
     this.prefix = prefix;
     this.#registry = new IndexRegistry(prefix, rights);
-    this.#invalidator = new IndexInvalidator(client, this.#registry);
+    this.#invalidator = new IndexInvalidator(this.#registry);
   }
 
   /** Not `async`: an extra promise would be a third of this method's cost. */
@@ -99,11 +99,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
       rejectLockKey(key, options?.lease);
       const bytes = this.#format.encode('put', key, value);
       const given = check.checkPutOptions(options === undefined ? check.noOptions : options);
-      const done = this.#invalidator.write(
-        given,
-        (all) => this.#client.put(key, bytes, all),
-        () => true,
-      );
+      const done = this.#client.put(key, bytes, this.#invalidator.extend(given));
       if (options === undefined) return done as Promise<WithPrevious<PutResult, Value>>;
       return done.then((result) => this.#withPrevious(result));
     } catch (error) {
@@ -122,12 +118,10 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
   ): Promise<CollectionEntry<Value> | undefined> {
     const key = this.#idToKey(id);
     check.checkUpdateFunction(fn);
-    let written: string | Uint8Array | undefined;
-    const stored = await this.#invalidator.write(
+    const given = this.#invalidator.extend(
       check.checkOptions(options === undefined ? check.noOptions : options, 'update'),
-      (all) => this.#client.update(key, (before) => (written = this.#applyUpdate(key, before, fn)), all),
-      () => written !== undefined,
     );
+    const stored = await this.#client.update(key, (before) => this.#applyUpdate(key, before, fn), given);
     return stored === undefined ? undefined : this.entryOf(stored);
   }
 

@@ -1,9 +1,14 @@
 // Keeps a schema from rounding a stored integer, which the next write of the value would store with other digits.
 
 import { ValidationError } from './schema.js';
+import { partAt } from './unknown-fields/parts.js';
 
-/** Runs the validation of a value in which `largeIntegers` were decoded as bigints. Throws a `ValidationError`. */
-export function validateWithoutRounding<Value>(largeIntegers: readonly bigint[], validate: () => Value): Value {
+/** Runs the validation of `decoded`, in which `largeIntegers` were decoded as bigints. Throws a `ValidationError`. */
+export function validateWithoutRounding<Value>(
+  decoded: unknown,
+  largeIntegers: readonly bigint[],
+  validate: () => Value,
+): Value {
   const describe = (integer: bigint | undefined): string =>
     `a number cannot hold the stored integer ${integer}, so the schema must accept a bigint there`;
   let value: Value;
@@ -11,7 +16,9 @@ export function validateWithoutRounding<Value>(largeIntegers: readonly bigint[],
     value = validate();
   } catch (error) {
     if (!(error instanceof ValidationError)) throw error;
-    error.message += `; ${describe(largeIntegers[0])}`;
+    const refused = error.paths.flatMap((path) => listScalars(partAt(decoded, path)));
+    const integer = largeIntegers.find((one) => refused.includes(one));
+    if (integer !== undefined) error.message += `; ${describe(integer)}`;
     throw error;
   }
   const integerByNumber = new Map<unknown, bigint>(largeIntegers.map((integer) => [Number(integer), integer]));

@@ -2,7 +2,7 @@
 
 import { toByteString, toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { isIndexValidityKey } from '../../base/index-registration.js';
+import { isIndexStatus } from '../../base/index-registration.js';
 import {
   kvLimits,
   type ChangeRecord,
@@ -21,7 +21,7 @@ import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
 import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';
 import type { Change, Difference, UndoResult } from './types.js';
-import { indexedRecordsError, validKeysOf } from './indexed-prefixes.js';
+import { indexedRecordsError, type IndexedPrefixes } from './indexed-prefixes.js';
 
 /** The symbol that names a client's method for `HistoryCalls`, for the CLI. It is not part of the public API. */
 export const historyCalls = Symbol('historyCalls');
@@ -90,7 +90,7 @@ export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, t
 export interface UndoRules {
   readonly skipLeased: boolean;
   readonly invalidateIndexes: boolean;
-  findIndexedPrefixes(keys: readonly ByteString[]): Promise<string[]>;
+  findIndexedPrefixes(keys: readonly ByteString[]): Promise<IndexedPrefixes>;
 }
 
 /** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
@@ -146,12 +146,10 @@ async function undoAtomically(
 
 /** An undo cannot compute index entries, and those that it restores may belong to an earlier build. */
 async function planInvalidation(writes: readonly WriteOperation[], rules: UndoRules): Promise<WriteOperation[]> {
-  const prefixes = await rules.findIndexedPrefixes(
-    writes.flatMap((write) => (write.kind === 'put' ? [write.key] : [])),
-  );
-  if (prefixes.length > 0 && !rules.invalidateIndexes)
-    throw indexedRecordsError('undo', prefixes, 'pass invalidateIndexes: true (--invalidate-indexes)');
-  return validKeysOf(prefixes).map((key) => ({ kind: 'delete', key: toByteString(Buffer.from(key)) }));
+  const indexed = await rules.findIndexedPrefixes(writes.flatMap((write) => (write.kind === 'put' ? [write.key] : [])));
+  if (indexed.size > 0 && !rules.invalidateIndexes)
+    throw indexedRecordsError('undo', [...indexed.keys()], 'pass invalidateIndexes: true (--invalidate-indexes)');
+  return [...indexed.values()].flat().map((key) => ({ kind: 'delete', key: toByteString(Buffer.from(key)) }));
 }
 
 interface UndoPlan {
@@ -168,14 +166,13 @@ async function planUndo(
   last: ReadonlyMap<ByteString, ChangeRecord>,
   skipLeased: boolean,
 ): Promise<UndoPlan> {
-  const changedKeys = [...last.keys()]
-    .filter((key) => !isIndexValidityKey(key) || last.get(key)?.deleted !== true)
-    .sort();
+  const changedKeys = [...last.keys()].sort();
   const before = await readRecordsAt(calls, changedKeys, revision - 1);
   const expiries = await readExpiries(calls, before, skipLeased);
   const plan: UndoPlan = { keys: [], success: [], leasedKeys: [] };
   for (const [at, key] of changedKeys.entries()) {
     const record = before[at];
+    if (isIndexStatus(key, () => (record === undefined ? '' : toByteString(record.value)))) continue;
     const losesLease = record !== undefined && record.leaseId !== 0 && !expiries.has(record.leaseId);
     if (losesLease) plan.leasedKeys.push(Buffer.from(key, 'latin1').toString('utf8'));
     const isSkipped = losesLease && skipLeased;

@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { listRecordPrefixes, registrationKeysOf } from '../../base/index-registration.js';
+import { listRecordPrefixes, listStateKeys, registrationKeysOf } from '../../base/index-registration.js';
 
 /** The symbol that names the client's method for this search, which is not part of the public API. */
 export const indexedPrefixesMethod = Symbol('indexedPrefixes');
@@ -11,14 +11,20 @@ export const indexedPrefixesMethod = Symbol('indexedPrefixes');
 export interface RegistrationReader {
   /** Whether the client may read and write every key with this prefix. */
   mayUse(prefix: string): boolean | Promise<boolean>;
-  exist(keys: readonly string[]): Promise<boolean[]>;
+  read(keys: readonly string[]): Promise<(string | undefined)[]>;
 }
+
+/** By the prefix of a collection, the keys whose deletion marks its indexes as not built. */
+export type IndexedPrefixes = Map<string, string[]>;
 
 /** So many keys of the largest size fit into one request. */
 const lookupKeysMax = 500;
 const namedPrefixesMax = 5;
 
-export async function findIndexedPrefixes(reader: RegistrationReader, keys: Iterable<ByteString>): Promise<string[]> {
+export async function findIndexedPrefixes(
+  reader: RegistrationReader,
+  keys: Iterable<ByteString>,
+): Promise<IndexedPrefixes> {
   const isUsableByPrefix = new Map<string, boolean>();
   const mayUse = async (prefix: string): Promise<boolean> => {
     if (!isUsableByPrefix.has(prefix)) isUsableByPrefix.set(prefix, await reader.mayUse(prefix));
@@ -35,16 +41,19 @@ export async function findIndexedPrefixes(reader: RegistrationReader, keys: Iter
     }
   }
   const candidates = [...validKeyByPrefix];
-  const lookups: Promise<boolean[]>[] = [];
+  const lookups: Promise<(string | undefined)[]>[] = [];
   for (let at = 0; at < candidates.length; at += lookupKeysMax)
-    lookups.push(reader.exist(candidates.slice(at, at + lookupKeysMax).map(([, validKey]) => validKey)));
-  const exist = (await Promise.all(lookups)).flat();
-  return candidates.flatMap(([prefix], at) => (exist[at] === true ? [prefix] : []));
-}
-
-/** The keys whose deletion marks the indexes of these collections as not built. */
-export function validKeysOf(prefixes: Iterable<string>): string[] {
-  return Array.from(prefixes, (prefix) => registrationKeysOf(prefix).validKey);
+    lookups.push(reader.read(candidates.slice(at, at + lookupKeysMax).map(([, validKey]) => validKey)));
+  const values = (await Promise.all(lookups)).flat();
+  const indexed: IndexedPrefixes = new Map();
+  for (const [prefix, validKey] of candidates.filter((_candidate, at) => values[at] !== undefined)) {
+    // The state keys also reach the readers that do not see the registration.
+    const [list] = await reader.read([registrationKeysOf(prefix).listKey]);
+    const marks = [validKey];
+    for (const key of listStateKeys(list ?? '')) if (await mayUse(key)) marks.push(key);
+    indexed.set(prefix, marks);
+  }
+  return indexed;
 }
 
 export function describePrefixes(prefixes: readonly string[]): string {
@@ -56,7 +65,7 @@ export function describePrefixes(prefixes: readonly string[]): string {
 export function indexedRecordsError(operation: string, prefixes: readonly string[], remedy: string): KvorumError {
   return new KvorumError(
     'INVALID_ARGUMENT',
-    `${operation} would write records of ${describePrefixes(prefixes)} without their indexes; ${remedy} to mark those as not built, so that their queries fail until you call reindex()`,
+    `${operation} would write records of ${describePrefixes(prefixes)}, whose indexes it cannot maintain; ${remedy} to mark those as not built, so that their queries fail until you call reindex()`,
     { details: { reason: 'indexed', prefixes } },
   );
 }

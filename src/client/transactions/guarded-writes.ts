@@ -15,6 +15,7 @@ import type { TransactionResponse, WriteResponse } from '../../wire/clients/resp
 import { formatKey } from '../calls/call-errors.js';
 import { companionOf, toPutResponse, type CompanionDelete, type PutWithCompanion } from '../calls/companion-delete.js';
 import { commandGuardOf, FencedGuard } from '../calls/fences.js';
+import type { WriteHold } from '../calls/write-hold.js';
 import type { EngineTransaction, EngineWrite } from '../engine/requests.js';
 import type { CallOptions, WriteOptions } from '../options.js';
 import { buildOutcome } from './operations.js';
@@ -33,17 +34,24 @@ const fenceAdvice =
 /** Its methods resolve with the error of a failed request. */
 export class GuardedWrites {
   readonly #calls: WriteCalls;
+  readonly #hold: WriteHold;
   readonly #onGuardFailed: GuardFailureHandler;
 
-  constructor(calls: WriteCalls, onGuardFailed: GuardFailureHandler) {
+  constructor(calls: WriteCalls, hold: WriteHold, onGuardFailed: GuardFailureHandler) {
     this.#calls = calls;
+    this.#hold = hold;
     this.#onGuardFailed = onGuardFailed;
   }
 
   write(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
-    const companion = companionOf(options);
-    if (companion === undefined || operation.kind !== 'put') return this.#writeAlone(operation, options);
-    return this.#putWithCompanion(operation, companion, options);
+    const companion = operation.kind === 'put' ? companionOf(options) : undefined;
+    const isAllowed = companion?.isAllowed ?? false;
+    const send = (given: WriteOptions, withCompanion: boolean): Promise<WriteResponse | KvorumError> =>
+      withCompanion && companion !== undefined && operation.kind === 'put'
+        ? this.#putWithCompanion(operation, companion, given)
+        : this.#writeAlone(operation, given);
+    if (typeof isAllowed === 'boolean' && !this.#hold.isActive) return send(options, isAllowed);
+    return this.#hold.run(options, isAllowed, send);
   }
 
   #writeAlone(operation: ClientOperation, options: WriteOptions): Promise<WriteResponse | KvorumError> {
@@ -54,6 +62,11 @@ export class GuardedWrites {
   }
 
   commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse | KvorumError> {
+    if (!this.#hold.isActive) return this.#commit(operation, options);
+    return this.#hold.run(options, undefined, (given) => this.#commit(operation, given));
+  }
+
+  #commit(operation: TransactionOperation, options: WriteOptions): Promise<TransactionResponse | KvorumError> {
     const guard = commandGuardOf(options);
     if (guard === undefined) return this.#calls.commit({ kind: 'transaction', operation }, options);
     return this.#commitWithGuards(operation, guard, options);
@@ -105,7 +118,7 @@ export class GuardedWrites {
     options: WriteOptions,
   ): Promise<WriteResponse | KvorumError> {
     const transaction: PutWithCompanion = { ...toConditionalSteps(put, [{ kind: 'delete', key: companion.key }]), put };
-    const response = await this.commit(transaction, options);
+    const response = await this.#commit(transaction, options);
     if (!(response instanceof KvorumError)) return toWriteResponse(transaction, response);
     if (response.outcome !== 'none' || !['DENIED', 'UNSUPPORTED'].includes(response.code)) return response;
     companion.onRefused();

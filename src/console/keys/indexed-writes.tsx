@@ -1,9 +1,9 @@
 // The console writes records without their index entries. If a collection has a built index, the review says so, and the
 // write also marks the indexes as not built.
 
-import { listRecordPrefixes, registrationKeysOf } from '../../base/index-registration.js';
+import { listRecordPrefixes, listStateKeys, registrationKeysOf } from '../../base/index-registration.js';
 import { asApiError, fetchJson, getJson } from '../data/api.js';
-import { buildPutCall, type Entry } from '../data/entries.js';
+import { buildPutCall, readEntry, type Entry } from '../data/entries.js';
 import { currentUser } from '../data/session.js';
 import { decodeUtf8, encodeUtf8, toBytesField, toPrintable, type ByteString } from '../text/bytes.js';
 import { buildJsonCall, type ApiCall } from '../text/curl.js';
@@ -32,9 +32,9 @@ export function confirmWrites(
   { compare, success }: ConditionalWrites,
   plainCall: ApiCall = buildJsonCall('POST', '/v1/txn', { compare, success }),
 ): void {
-  const review = (prefixes: readonly string[]): void => {
+  const review = async (prefixes: readonly string[]): Promise<void> => {
     if (prefixes.length === 0) return confirmAction({ ...action, call: plainCall });
-    const marks = prefixes.map((prefix) => ({ delete: registrationKeysOf(prefix).validKey }));
+    const marks = (await Promise.all(prefixes.map(listMarks))).flat().map((key) => ({ delete: key }));
     confirmAction({
       ...action,
       details: (
@@ -51,9 +51,9 @@ export function confirmWrites(
       isDangerous: true,
     });
   };
-  findIndexedPrefixes(keys).then(review, (error) =>
-    showToast(`Cannot check for indexes: ${asApiError(error).message}`),
-  );
+  findIndexedPrefixes(keys)
+    .then(review)
+    .catch((error) => showToast(`Cannot check for indexes: ${asApiError(error).message}`));
 }
 
 async function findIndexedPrefixes(keys: readonly ByteString[]): Promise<string[]> {
@@ -76,6 +76,15 @@ async function findIndexedPrefixes(keys: readonly ByteString[]): Promise<string[
     found.push(...some.filter((_prefix, at) => results[at]?.entry));
   }
   return found;
+}
+
+/** The keys whose deletion marks a collection's indexes as not built. */
+async function listMarks(prefix: string): Promise<string[]> {
+  const { listKey, validKey } = registrationKeysOf(prefix);
+  const list = await readEntry(encodeUtf8(listKey), new AbortController().signal);
+  const marks = [validKey];
+  for (const key of listStateKeys(decodeUtf8(list?.value ?? '') ?? '')) if (await mayUse(key)) marks.push(key);
+  return marks;
 }
 
 /** It asks, because a refused read would be audited. */

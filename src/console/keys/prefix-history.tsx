@@ -2,7 +2,7 @@
 
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { isIndexValidityKey } from '../../base/index-registration.js';
+import { isIndexStatus } from '../../base/index-registration.js';
 import { asApiError, getJson } from '../data/api.js';
 import { parseEntry, type Entry } from '../data/entries.js';
 import { readRunningTtls } from '../data/leases.js';
@@ -205,9 +205,8 @@ async function confirmRestore(selected: readonly Difference[], revision: number,
     : `It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`;
   const differences = selected
     .map((one) => (skipsLeased && becomesPermanent(one) ? { ...one, pastEntry: undefined } : one))
-    .filter(({ key, pastEntry, currentEntry }) =>
-      pastEntry === undefined ? currentEntry !== undefined : !isIndexValidityKey(key),
-    );
+    .filter(({ key, pastEntry }) => !isIndexStatus(key, () => pastEntry?.value ?? ''))
+    .filter(({ pastEntry, currentEntry }) => pastEntry !== undefined || currentEntry !== undefined);
   if (differences.length === 0) return showToast('There is nothing to restore while leased keys are skipped.');
   const conditions = differences.map(({ key, currentEntry }) => ({
     ...toBytesField('key', key),

@@ -105,7 +105,9 @@ test('an undo that restores a record needs invalidateIndexes, and never makes an
     await kv.undo((await users.put('1', ada)).revision);
     const { revision } = await plainUsers(kv).delete('0');
     await users.reindex();
-    await expect(kv.undo(revision)).rejects.toThrow(/records of users\/ without their indexes; pass invalidateIndexes/);
+    await expect(kv.undo(revision)).rejects.toThrow(
+      /records of users\/, whose indexes it cannot maintain; pass invalidateIndexes/,
+    );
     expect(await kv.undo(revision, { invalidateIndexes: true })).toMatchObject({ keys: 1 });
     await expect(users.page('email')).rejects.toMatchObject(notBuilt);
     await users.reindex();
@@ -113,6 +115,27 @@ test('an undo that restores a record needs invalidateIndexes, and never makes an
     await plainUsers(kv).put('2', { email: 'eve' });
     await kv.undo(plain.revision);
     await expect(users.page('email')).rejects.toMatchObject(notBuilt);
+  }));
+
+test('an undo of the write that marked an index does not make it built again', () =>
+  withCluster(async (kv) => {
+    const older = plainUsers(kv).indexed('users-by/', { email });
+    await indexedUsers(kv).put('0', { email: 'bob' });
+    const { revision } = await older.put('1', ada);
+    await older.put('2', { email: 'eve', team: 'x' });
+    await kv.undo(revision);
+    await expect(indexedUsers(kv).page('team')).rejects.toMatchObject(notBuilt);
+  }));
+
+test("a client's first put is atomic under access control, and no later write overtakes it", () =>
+  withCluster(async (kv, cluster) => {
+    await indexedUsers(kv).put('0', { email: 'bob' });
+    const { writer, admin } = await closeCluster(kv, cluster, ['users/', 'users-by/']);
+    const impatient = plainUsers(writer).put('2', ada, { signal: AbortSignal.abort() });
+    await expect(impatient).rejects.toMatchObject({ code: 'ABORTED', outcome: 'none' });
+    const [first, second] = await Promise.all([plainUsers(writer).put('1', ada), writer.put('users/1', '{}')]);
+    expect(second.revision).toBe(first.revision + 1);
+    await expect(indexedUsers(admin).page('email', { revision: first.revision })).rejects.toMatchObject(notBuilt);
   }));
 
 test('a plain put takes one request, which is traced as a put, and keeps its order', () =>

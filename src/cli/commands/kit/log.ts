@@ -1,6 +1,7 @@
 // `kvorum log`: lists the events and followers of a log, and unblocks or removes a follower.
 
 import { InvalidArgumentError, type Command } from 'commander';
+import { parseVerbatim } from '../../../base/exact-json.js';
 import { isStamp } from '../../../kit/common/stamps.js';
 import { forgetFollower, skipEvent } from '../../../kit/log/cursors.js';
 import { listEvents, listFollowers } from '../../../kit/log/inspect.js';
@@ -84,7 +85,7 @@ function dataToJson(body: Uint8Array): Record<string, unknown> {
   const text = tryDecodeUtf8(body) ?? '';
   const isMarked = text.startsWith('\0kv');
   try {
-    const data: unknown = JSON.parse(isMarked ? text.slice(4) : text);
+    const data: unknown = parseVerbatim(isMarked ? text.slice(4) : text);
     return isMarked ? { schemaVersion: text.charCodeAt(3), data } : { data };
   } catch {
     return bytesToJson('raw', body);

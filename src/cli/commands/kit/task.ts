@@ -1,6 +1,7 @@
 // `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { parseExactly } from '../../../base/exact-json.js';
 import { escapeControls } from '../../../base/escapes.js';
 import { KvorumError } from '../../../client/index.js';
 import { TaskAdmin } from '../../../kit/task/admin/admin.js';
@@ -153,11 +154,15 @@ async function showTask(
 }
 
 function parseJson(text: string): unknown {
+  const largeIntegers: bigint[] = [];
+  let value: unknown;
   try {
-    return JSON.parse(text);
+    value = parseExactly(text, largeIntegers);
   } catch {
     throw new InvalidArgumentError('It must be JSON, such as true, "yes" with the quotes, or {"by":"ada"}.');
   }
+  if (largeIntegers.length === 0) return value;
+  throw new InvalidArgumentError(`A number would round the integer ${largeIntegers[0]}; write it as a string.`);
 }
 
 async function sendMessage(

@@ -1,9 +1,7 @@
 // Makes the puts of a plain collection mark its indexes as not built, by deleting the key that vouches for them. The
 // deletion needs no read and no retry, so the puts keep their order, and it changes nothing if there is no index.
 
-import { KvorumError } from '../../../base/errors.js';
-import type { Rights } from '../../access/prefix-rights.js';
-import type { Kvorum } from '../../api.js';
+import type { ByteString } from '../../../base/bytes.js';
 import * as check from '../../arguments.js';
 import { companionDelete, type CompanionDelete } from '../../calls/companion-delete.js';
 import { findScopeControl } from '../../transactions/control.js';
@@ -11,64 +9,35 @@ import type { TransactionScope } from '../../transactions/types.js';
 import type { IndexRegistry } from './registry.js';
 
 export class IndexInvalidator {
-  readonly #client: Kvorum;
   readonly #registry: IndexRegistry;
-  #companion: CompanionDelete | undefined;
+  readonly #onRefused = (): void => this.#registry.forgetRights();
+  #validKey: ByteString | undefined;
 
-  constructor(client: Kvorum, registry: IndexRegistry) {
-    this.#client = client;
+  constructor(registry: IndexRegistry) {
     this.#registry = registry;
   }
 
-  /** Calls `write` at once, with options that make its put invalidate the indexes. */
-  write<Options extends object, T>(
-    options: Options,
-    write: (options: Options) => Promise<T>,
-    mayHaveWritten: (result: T) => boolean,
-  ): Promise<T> {
-    const rights = this.#registry.rights();
-    if (rights instanceof Promise) {
-      rights.catch(() => undefined);
-      return this.#invalidateAfter(write(options), rights, mayHaveWritten);
-    }
-    if (!rights.canWrite) return write(options);
-    this.#companion ??= {
-      key: check.checkKey(this.#registry.validKey),
-      onRefused: () => this.#registry.forgetRights(),
-    };
-    return write({ ...options, [companionDelete]: this.#companion });
+  /** Returns the options with which a put or an update invalidates the indexes. */
+  extend<Options extends object>(options: Options): Options {
+    const isAllowed = this.#mayInvalidate();
+    if (isAllowed === false) return options;
+    this.#validKey ??= check.checkKey(this.#registry.validKey);
+    const companion: CompanionDelete = { key: this.#validKey, isAllowed, onRefused: this.#onRefused };
+    return { ...options, [companionDelete]: companion };
   }
 
   invalidateIn(scope: TransactionScope): void {
-    const { validKey } = this.#registry;
-    const rights = this.#registry.rights();
-    if (rights instanceof Promise) {
-      const isAllowed = rights.then(({ canWrite }) => canWrite);
-      isAllowed.catch(() => undefined);
-      findScopeControl(scope)?.deleteIf(validKey, isAllowed);
-    } else if (rights.canWrite) scope.delete(validKey);
+    const isAllowed = this.#mayInvalidate();
+    if (isAllowed === true) scope.delete(this.#registry.validKey);
+    else if (isAllowed !== false) findScopeControl(scope)?.deleteIf(this.#registry.validKey, isAllowed);
   }
 
-  /** Waiting for the rights first would let later calls overtake the put, so the deletion follows it. */
-  async #invalidateAfter<T>(
-    write: Promise<T>,
-    rights: Promise<Rights>,
-    mayHaveWritten: (result: T) => boolean,
-  ): Promise<T> {
-    const invalidate = async (): Promise<void> => {
-      if ((await rights).canWrite) await this.#client.delete(this.#registry.validKey, { guard: null });
-    };
-    const result = await write.catch(async (error: unknown) => {
-      if (KvorumError.is(error) && error.outcome !== 'none') await invalidate().catch(() => undefined);
-      throw error;
-    });
-    try {
-      if (mayHaveWritten(result)) await invalidate();
-    } catch (cause) {
-      if (!KvorumError.is(cause)) throw cause;
-      const message = `the record was written, but indexes of its collection may not be marked as incomplete; write it again: ${cause.message}`;
-      throw new KvorumError(cause.code, message, { outcome: 'unknown', cause });
-    }
-    return result;
+  #mayInvalidate(): boolean | Promise<boolean> {
+    const rights = this.#registry.rights();
+    if (!(rights instanceof Promise)) return rights.canWrite;
+    const isAllowed = rights.then(({ canWrite }) => canWrite);
+    // A call that writes nothing never awaits it.
+    isAllowed.catch(() => undefined);
+    return isAllowed;
   }
 }

@@ -1,7 +1,7 @@
 // Finds the fields of a stored value that have no influence on what a collection makes of it.
 
 import { findDifference } from '../difference.js';
-import { hasFields, isContainer, nameAfterValidation, partAt, type Fields } from './parts.js';
+import { hasFields, isContainer, namesAfterValidation, partAt, type Fields } from './parts.js';
 
 /** The steps by which a collection reads one stored value. */
 export interface Reading {
@@ -46,6 +46,7 @@ function groupMissingFields(stored: unknown, value: unknown): FieldGroup[] {
   const visit = (before: Fields, after: unknown, storedPath: string[], valuePath: string[]): void => {
     if (!isContainer(after)) return;
     let shape: string | undefined;
+    const newNameOf = namesAfterValidation(before, after);
     for (const name of Object.keys(before)) {
       const part = before[name];
       if (hasFields(before) && hasFields(after) && !Object.hasOwn(after, name)) {
@@ -54,12 +55,12 @@ function groupMissingFields(stored: unknown, value: unknown): FieldGroup[] {
         groups.set(`${shape} ${name}`, group);
         group.push({ name, storedPath, valuePath });
       } else if (isContainer(part)) {
-        const newName = nameAfterValidation(before, after, name);
+        const newName = newNameOf(name);
         if (newName !== undefined) visit(part, after[newName], [...storedPath, name], [...valuePath, newName]);
       }
     }
   };
-  if (isContainer(stored)) visit(stored, value, [], []);
+  if (isContainer(stored) && findDifference(stored, value) !== undefined) visit(stored, value, [], []);
   return [...groups.values()];
 }
 

@@ -1,20 +1,15 @@
-// Follows the objects that have unknown fields through an update's function, and puts those fields back.
+// Follows the objects that have unknown fields through an update's function.
 
-import { findDifference } from '../difference.js';
-import { hasFields, isContainer, nameAfterValidation, partAt, type Fields } from './parts.js';
+import { copyOf, fingerprintOf, hasFields, isContainer, partAt, type Fields } from './parts.js';
 import type { MissingField } from './find.js';
-
-/** The unknown fields of an object or array, and its parts that have some. */
-export interface FieldTree {
-  readonly fields: Map<string, unknown>;
-  readonly parts: Map<string, FieldTree>;
-}
+import type { FieldTree } from './restore.js';
 
 /** A part of the value before the update. If an array has unknown fields anywhere, each of its objects has one. */
 interface Origin extends FieldTree {
   readonly parts: Map<string, Origin>;
   readonly path: readonly string[];
   readonly value: unknown;
+  partsById?: Map<unknown, Origin[]>;
 }
 
 /** An enumerable symbol, so that a spread copies it, whereas JSON and `Object.keys` skip it. */
@@ -23,9 +18,15 @@ const originMark = Symbol('kvorum.origin');
 export class UnknownFields {
   readonly #root: Origin;
   readonly #marked: Fields[] = [];
+  /** The objects that the function was given, and those of its result. */
+  readonly #originByGiven = new Map<object, Origin>();
   readonly #originByObject = new Map<object, Origin>();
-  /** The origins that the new value is known to contain. */
+  /** The origins that the result is known to contain, and also those that it is presumed to contain. */
   readonly #placed = new Set<Origin>();
+  readonly #reached = new Set<Origin>();
+  /** The elements of the result that have no origin, each with the origin of its array. */
+  readonly #strangers: (readonly [Fields, Origin | undefined])[] = [];
+  #lostElements: { readonly owner: Origin; readonly element: Origin; readonly field: string | undefined }[] | undefined;
 
   /** `value` is a validated copy that the function does not see. `stored` provides the values of the fields. */
   constructor(fields: readonly MissingField[], stored: unknown, value: unknown) {
@@ -41,96 +42,135 @@ export class UnknownFields {
 
   /** Removes the marks, and returns where the unknown fields belong in the function's result. Throws if that is ambiguous. */
   locate(result: unknown): FieldTree | undefined {
-    this.#takeMarks(result);
+    const objects = listObjects(result);
+    for (const [object] of objects) {
+      const origin = (object[originMark] as Origin | undefined) ?? this.#originByGiven.get(object);
+      if (origin !== undefined) this.#place(object, origin);
+      if (originMark in object) this.#marked.push(object);
+    }
     this.unmark();
-    return this.#locate(result, this.#root);
+    this.#recognizeMoved(objects);
+    const tree = this.#locate(result, this.#root);
+    for (const [stranger, array] of this.#strangers) this.#checkStranger(stranger, array);
+    return tree;
   }
 
   unmark(): void {
     for (const object of this.#marked.splice(0)) Reflect.deleteProperty(object, originMark);
   }
 
-  #mark(value: unknown, origin: Origin, needsMark: boolean): unknown {
+  #mark(value: unknown, origin: Origin, canMove: boolean): unknown {
     if (!isContainer(value)) return value;
     // A schema may freeze its output.
     const object = Object.isExtensible(value) ? value : copyOf(value);
     for (const [name, part] of origin.parts)
       object[name] = this.#mark(object[name], part, Array.isArray(object) || part.fields.size > 0);
-    if (needsMark && hasFields(object)) this.#marked.push(Object.assign(object, { [originMark]: origin }));
+    if (canMove && hasFields(object)) {
+      this.#originByGiven.set(object, origin);
+      if (isCarrier(origin)) this.#marked.push(Object.assign(object, { [originMark]: origin }));
+    }
     return object;
   }
 
-  #takeMarks(value: unknown, visited = new Set<object>()): void {
-    if (!isContainer(value) || visited.has(value)) return;
-    visited.add(value);
-    const origin = value[originMark] as Origin | undefined;
-    if (origin !== undefined) {
-      this.#originByObject.set(value, origin);
-      this.#placed.add(origin);
-      this.#marked.push(value);
-    }
-    for (const part of Object.values(value)) this.#takeMarks(part, visited);
+  #place(object: object, origin: Origin): void {
+    this.#originByObject.set(object, origin);
+    this.#placed.add(origin);
   }
 
-  /** `presumed` counts unless the object names its own origin. */
+  /** Finds the origins of objects without a mark, as after `structuredClone`, by their content or else by their id. */
+  #recognizeMoved(objects: ReadonlyMap<Fields, readonly string[]>): void {
+    const origins = listOrigins(this.#root).filter(({ value, path }) => hasFields(value) && path.length > 0);
+    for (const identify of [fingerprintOf, identifyById]) {
+      const unplaced = Map.groupBy(
+        origins.filter((origin) => !this.#placed.has(origin)),
+        ({ value }) => identify(value),
+      );
+      if (unplaced.size === 0) return;
+      const unknown = [...objects].filter(
+        ([object, path]) => hasFields(object) && path.length > 0 && !this.#originByObject.has(object),
+      );
+      for (const [identity, found] of Map.groupBy(unknown, ([object]) => identify(object))) {
+        const candidates = identity === undefined ? [] : (unplaced.get(identity) ?? []);
+        const [first] = found;
+        // Several equal objects can be told apart only if none of them has moved.
+        if (candidates.length === 1 && found.length === 1 && first && candidates[0])
+          this.#place(first[0], candidates[0]);
+        else if (
+          candidates.length === found.length &&
+          found.every(([, path], at) => path.join('\0') === candidates[at]?.path.join('\0'))
+        )
+          for (const [at, [object]] of found.entries()) this.#place(object, candidates[at] as Origin);
+      }
+    }
+  }
+
+  /** `presumed` counts unless the object has an origin of its own. */
   #locate(value: unknown, presumed: Origin | undefined): FieldTree | undefined {
     if (!isContainer(value)) return undefined;
     const fitting = Array.isArray(value) === Array.isArray(presumed?.value) ? presumed : undefined;
     const origin = this.#originByObject.get(value) ?? fitting;
-    const elements = origin && Array.isArray(value) ? this.#matchElements(value, origin) : undefined;
+    if (origin !== undefined) this.#reached.add(origin);
     const parts = new Map<string, FieldTree>();
     for (const [name, part] of Object.entries(value)) {
-      const atPath = origin?.parts.get(name);
-      const unmoved = atPath && this.#placed.has(atPath) ? undefined : atPath;
-      const tree = this.#locate(part, elements ? elements[Number(name)] : unmoved);
+      const tree = this.#locate(
+        part,
+        Array.isArray(value) ? this.#presumeElement(part, origin) : this.#presumeField(part, origin?.parts.get(name)),
+      );
       if (tree !== undefined) parts.set(name, tree);
     }
     const fields = origin?.fields ?? new Map<string, unknown>();
     return fields.size + parts.size === 0 ? undefined : { fields, parts };
   }
 
-  /** The origins of the elements that have no mark, for example after `structuredClone`. */
-  #matchElements(elements: readonly unknown[], array: Origin): (Origin | undefined)[] {
-    const unplaced = new Set([...array.parts.values()].filter((origin) => !this.#placed.has(origin)));
-    if (unplaced.size === 0) return [];
-    const isSameLength = elements.length === (array.value as unknown[]).length;
-    let hasStranger = false;
-    const origins = elements.map((element, at) => {
-      if (!isContainer(element) || this.#originByObject.has(element)) return undefined;
-      const own = isSameLength ? array.parts.get(String(at)) : undefined;
-      const isUnmoved = own !== undefined && unplaced.has(own) && isSameElement(own.value, element);
-      const found = isUnmoved ? [own] : [...unplaced].filter(({ value }) => isSameElement(value, element));
-      if (found[0] !== undefined && found.length === 1) unplaced.delete(found[0]);
-      else hasStranger ||= found.length > 0 || !hasNewId(element, array);
-      return found.length === 1 ? found[0] : undefined;
+  /** An object takes the unknown fields at its path, unless their own object has moved or has another id. */
+  #presumeField(part: unknown, atPath: Origin | undefined): Origin | undefined {
+    if (atPath === undefined || this.#placed.has(atPath)) return undefined;
+    const [oldId, newId] = [idOf(atPath.value), idOf(part)];
+    return oldId !== undefined && newId !== undefined && oldId !== newId ? undefined : atPath;
+  }
+
+  #presumeElement(element: unknown, array: Origin | undefined): Origin | undefined {
+    if (!isContainer(element) || this.#originByObject.has(element)) return undefined;
+    const id = idOf(element);
+    const same = id === undefined ? undefined : this.#elementsById(array).get(id);
+    if (same?.length === 1 && same[0] !== undefined && !this.#placed.has(same[0])) return same[0];
+    this.#strangers.push([element, array]);
+    return undefined;
+  }
+
+  #elementsById(array: Origin | undefined): Map<unknown, Origin[]> {
+    if (array === undefined) return new Map();
+    return (array.partsById ??= Map.groupBy(array.parts.values(), ({ value }) => idOf(value)));
+  }
+
+  /** Throws if the element may be a changed copy of one whose unknown fields have no place in the new value. */
+  #checkStranger(stranger: Fields, array: Origin | undefined): void {
+    this.#lostElements ??= listOrigins(this.#root)
+      .filter(({ value }) => Array.isArray(value))
+      .flatMap((owner) =>
+        [...owner.parts.values()].map((element) => ({ owner, element, field: this.#findLostField(element) })),
+      )
+      .filter(({ field }) => field !== undefined);
+    const [id, shape] = [idOf(stranger), shapeOf(stranger)];
+    const lost = this.#lostElements.find(({ owner, element: { value } }) => {
+      const hasOtherId = id !== undefined && ![undefined, id].includes(idOf(value));
+      return !hasOtherId && (owner === array || shapeOf(value) === shape);
     });
-    const lost = hasStranger ? unplaced.values().flatMap(this.#listUnplaced).next().value : undefined;
-    if (lost === undefined) return origins;
+    if (lost === undefined) return;
     throw new Error(
-      `the stored field ${lost} is not in the schema, and it is unclear which element of the new array should keep it; copy a changed element with { ...element }, remove and add elements in separate updates, or use put to drop the field`,
+      `the stored field ${lost.field} is not in the schema, and it is unclear which element of the new value should keep it; copy a changed element with { ...element }, remove and add elements in separate updates, or use put to drop the field`,
     );
   }
 
-  /** The paths of the unknown fields that have no place in the new value. */
-  readonly #listUnplaced = (origin: Origin): string[] => {
-    if (this.#placed.has(origin)) return [];
-    const own = [...origin.fields.keys()].map((name) => [...origin.path, name].join('.'));
-    return [...own, ...[...origin.parts.values()].flatMap(this.#listUnplaced)];
-  };
-}
-
-/** Returns `validated` with the unknown fields. `given` is what the schema has made it from. Neither is changed. */
-export function restoreFields(tree: FieldTree, given: unknown, validated: unknown): unknown {
-  const toJSON = hasFields(validated) ? validated['toJSON'] : undefined;
-  const target: unknown = typeof toJSON === 'function' ? toJSON.call(validated) : validated;
-  if (!isContainer(given) || !isContainer(target)) return validated;
-  const added = [...tree.fields].filter(([name]) => !Object.hasOwn(target, name));
-  const restored: Fields = Array.isArray(target) ? copyOf(target) : { ...target, ...Object.fromEntries(added) };
-  for (const [name, part] of tree.parts) {
-    const newName = nameAfterValidation(given, target, name);
-    if (newName !== undefined) restored[newName] = restoreFields(part, given[name], restored[newName]);
+  #findLostField(origin: Origin): string | undefined {
+    if (this.#reached.has(origin)) return undefined;
+    const [name] = origin.fields.keys();
+    if (name !== undefined) return [...origin.path, name].join('.');
+    return origin.parts
+      .values()
+      .map((part) => this.#findLostField(part))
+      .find((field) => field !== undefined);
   }
-  return restored;
 }
 
 function createOrigin(path: readonly string[], value: unknown): Origin {
@@ -146,20 +186,32 @@ function originOfPart(parent: Origin, name: string): Origin {
   return origin;
 }
 
-function copyOf(value: Fields): Fields {
-  return Object.assign(Array.isArray(value) ? [] : (Object.create(Object.getPrototypeOf(value)) as object), value);
-}
-
 function idOf(element: unknown): unknown {
   const id = partAt(element, ['id']);
   return typeof id === 'object' ? undefined : id;
 }
 
-function isSameElement(old: unknown, element: unknown): boolean {
-  return idOf(old) === undefined ? findDifference(old, element) === undefined : idOf(old) === idOf(element);
+function shapeOf(value: unknown): string {
+  return isContainer(value) ? Object.keys(value).sort().join() : '';
 }
 
-function hasNewId(element: unknown, array: Origin): boolean {
-  const id = idOf(element);
-  return id !== undefined && array.parts.values().every(({ value }) => ![undefined, id].includes(idOf(value)));
+/** Objects of different kinds may share an id, so their fields count too. */
+function identifyById(value: unknown): string | undefined {
+  return idOf(value) === undefined ? undefined : `${shapeOf(value)} ${fingerprintOf(idOf(value))}`;
+}
+
+function isCarrier(origin: Origin): boolean {
+  return origin.fields.size > 0 || origin.parts.values().some(isCarrier);
+}
+
+function listOrigins(origin: Origin): Origin[] {
+  return [origin, ...[...origin.parts.values()].flatMap(listOrigins)];
+}
+
+/** Every object and array of a value, with its path. */
+function listObjects(value: unknown, path: string[] = [], found = new Map<Fields, string[]>()): Map<Fields, string[]> {
+  if (!isContainer(value) || found.has(value)) return found;
+  found.set(value, path);
+  for (const name of Object.keys(value)) listObjects(value[name], [...path, name], found);
+  return found;
 }
