@@ -80,6 +80,8 @@ export default defineConfig({
   test: {
     ...common,
     fsModuleCache: true,
+    // A shared server would give every tier the imports of the first one, which may leave the sources to Node.
+    sharedViteServer: false,
     sequence: { sequencer: LongestFirst },
     projects: [
       tier('quick', {
