@@ -225,6 +225,13 @@ describe('an integer that a number would round', () => {
     });
   });
 
+  test('is not returned by increment, which still succeeds', async () => {
+    expect((await kv.increment('counter', Number.MAX_SAFE_INTEGER)).value).toBe(Number.MAX_SAFE_INTEGER);
+    const result = await kv.increment('counter', 2);
+    expect(result.entry.text()).toBe('9007199254740993');
+    expect(() => result.value).toThrow('use BigInt(result.entry.text())');
+  });
+
   test('is refused by json(), unlike the large numbers that JavaScript writes', async () => {
     for (const text of [stored, '-9223372036854775808', '[ 9007199254740993 ]', `9${'0'.repeat(21)}`]) {
       await kv.put('id', text);

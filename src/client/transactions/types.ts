@@ -183,7 +183,7 @@ export interface TransactionResult extends TransactionOutcome {
 /** The result of `increment`. */
 export interface IncrementResult {
   readonly revision: Revision;
-  /** The new value. It is exact up to 2^53; beyond that, use `entry.text()`. */
+  /** The new value. Beyond 2^53, reading it throws INVALID_VALUE; use `BigInt(entry.text())` there. */
   readonly value: number;
   readonly entry: Entry;
   /** With the option `previous`: the earlier entry, or `undefined` if the key did not exist. */
