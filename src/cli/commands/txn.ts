@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
-import type { TransactionOutcome } from '../../client/index.js';
+import type { Entry, TransactionOutcome } from '../../client/index.js';
 import { outcomeToJson } from '../../client/keys/json.js';
 import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
@@ -49,11 +49,17 @@ function outcomeLines({ results }: TransactionOutcome, indent: string): string[]
   return results.flatMap((result) => {
     const { entry, previous, entries = [], deleted, transaction } = result;
     const read = [previous, entry, ...entries].filter((one) => one !== undefined);
-    const lines = read.map(({ key, value }) => `${indent}${escapeKey(key)}\t${escapeBytes(value)}`);
+    const lines = read.map((one) => indent + formatEntry(one));
     if ('entry' in result && entry === undefined) lines.push(`${indent}not found`);
     if (deleted !== undefined) lines.push(`${indent}deleted ${deleted}`);
     if (transaction === undefined) return lines;
     const head = `${indent}${transaction.succeeded ? 'success' : 'failure'}`;
     return [head, ...outcomeLines(transaction, `${indent}  `)];
   });
+}
+
+/** An entry that was read with `keysOnly` has no value of its own. */
+function formatEntry(entry: Entry): string {
+  const key = escapeKey(entry.key);
+  return Object.hasOwn(entry, 'value') ? `${key}\t${escapeBytes(entry.value)}` : key;
 }

@@ -34,6 +34,12 @@ describe('txn', () => {
     expect(second.stdout).toMatch(/^failure, revision \d+\nnames\/ada\tusers\/42\n$/);
   });
 
+  test('prints only the keys of a range with keysOnly', async () => {
+    const file = 'success:\n  - { put: listed/a, value: x }\n  - { range: { prefix: listed/, keysOnly: true } }\n';
+    const { code, stdout } = await kvorum(['txn', '-'], file);
+    expect([code, stdout.split('\n').slice(1)]).toEqual([0, ['listed/a', '']]);
+  });
+
   test('reports the location of an error in the file, and applies nothing', async () => {
     const wrong = 'success:\n  - { put: wrong, value: [1] }\n  - { putt: wrong }\n';
     for (const [text, expectedError] of [
