@@ -245,7 +245,21 @@ test.for<[string, (kv: Kvorum) => unknown]>([
   ['publish', (kv) => withExtra(eventsOf(kv).publish, { type: 'Noted', data: '' }, { expected: 0 })],
   ['publish', (kv) => kv.transact((tx) => withExtra(eventsOf(kv).in(tx).publish, { type: 'Noted', data: '' }, {}))],
   ['erase', (kv) => withExtra(eventsOf(kv).erase, 'a', { from: 3 })],
+  ['migrate', (kv) => withExtra(migrate, kv, 'migrations/', [], {}, vi.fn())],
   ['discover', (kv) => withExtra(service(kv, 'api/').discover, {}, vi.fn())],
 ])('an argument that would be ignored is refused: %s (%#)', ([name, call]) =>
   withCluster((kv) => expect(async () => call(kv)).rejects.toThrow(new RegExp(`^${name} (takes|does not take) `))),
+);
+
+test.for([
+  ['step', { run: () => undefined }],
+  ['sleep', 1],
+  ['receive', { timeoutMs: 1 }],
+] as const)('a task fails if it gives %s an argument that would be ignored', ([name, argument]) =>
+  withCluster(async (kv) => {
+    const jobs = task(kv, 'jobs/', { input: z.string() });
+    await using worker = jobs.work((_, context) => withExtra(context[name], 'a', argument, { undo: vi.fn() }));
+    worker.on('error', () => undefined);
+    await expect((await jobs.start('')).result()).rejects.toThrow(`${name} takes at most 2 arguments`);
+  }),
 );

@@ -4,6 +4,7 @@
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, Lock } from '../../client/index.js';
 import {
+  checkArgumentCount,
   describeArgument,
   checkBooleanOption,
   invalidArgumentError,
@@ -50,6 +51,8 @@ export async function migrate(
   migrations: readonly Migration[],
   options: MigrateOptions = {},
 ): Promise<MigrateResult> {
+  // eslint-disable-next-line prefer-rest-params
+  checkArgumentCount('migrate', 4, arguments);
   checkClient(kv, 'migrate');
   const keys = new MigrationKeys(checkPrefix(prefix));
   const list = checkMigrations(migrations);

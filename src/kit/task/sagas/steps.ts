@@ -3,7 +3,7 @@
 // catching a step's error cannot make the task succeed.
 
 import type { TransactionScope } from '../../../client/index.js';
-import { requireScopeControl } from '../../../client/internal.js';
+import { checkArgumentCount, requireScopeControl } from '../../../client/internal.js';
 import { checkFunction, checkName, checkOptions } from '../../common/arguments.js';
 import { Fatal } from '../../common/errors.js';
 import { encodeRequiredResult, schemalessSerializer } from '../../common/values.js';
@@ -66,29 +66,35 @@ export class StepRunner {
   /** Returns the step functions for a call of the handler whose scope is `tx`. */
   createStepFunctions(tx: TransactionScope): StepFunctions {
     this.#handlerTx = tx;
-    const call = (name: string, define: StepDefiner): Promise<never> => {
-      const result = this.#runOrReplayStep(name, define);
+    const { clock } = this.#host.queue.kv;
+    const call = (
+      method: keyof StepFunctions,
+      args: readonly [name: string, ...unknown[]],
+      define: StepDefiner,
+    ): Promise<never> => {
+      const result = this.#runOrReplayStep(args[0], (isRecorded) => {
+        const definition = define(isRecorded);
+        checkArgumentCount(method, method === 'children' ? 4 : 2, args);
+        return definition;
+      });
       // The task reports the failure, even if the handler does not await the step.
       result.catch(() => undefined);
       return result as Promise<never>;
     };
     return {
-      step: (name, definition) => call(name, () => defineStep(definition as StepDefinition<unknown>)),
-      sleep: (name, duration) =>
-        call(name, (isRecorded) => defineSleep(this.#host.queue.kv.clock, duration, isRecorded)),
-      receive: (name, options) =>
-        call(name, (isRecorded) => defineReceive(this.#host.queue.kv.clock, options, isRecorded)),
-      children: (name, task, inputs, options) =>
-        call(
-          name,
-          (isRecorded) =>
-            defineChildrenStep(
-              task,
-              inputs,
-              isRecorded,
-              options as ChildrenOptions<unknown, unknown>,
-            ) as StepOrWaitDefinition,
-        ),
+      step: (...args) => call('step', args, () => defineStep(args[1] as StepDefinition<unknown>)),
+      sleep: (...args) => call('sleep', args, (isRecorded) => defineSleep(clock, args[1], isRecorded)),
+      receive: (...args) => call('receive', args, (isRecorded) => defineReceive(clock, args[1], isRecorded)),
+      children: (...args) =>
+        call('children', args, (isRecorded) => {
+          const [, task, inputs, options] = args;
+          return defineChildrenStep(
+            task,
+            inputs,
+            isRecorded,
+            options as ChildrenOptions<unknown, unknown>,
+          ) as StepOrWaitDefinition;
+        }),
     };
   }
 
