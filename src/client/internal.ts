@@ -19,7 +19,7 @@ export {
 } from './arguments.js';
 export { formatKey } from './calls/call-errors.js';
 export { checkArgumentCount, rejectExtraArguments } from './calls/extra-arguments.js';
-export { withoutFences } from './calls/fences.js';
+export { keepFences, withoutFences } from './calls/fences.js';
 export { createValueFormat } from './collections/arguments.js';
 export { decodeMsgpack } from './collections/msgpack-codec.js';
 export { hasVersionMarker } from './keys/version-header.js';

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum, Lock } from '../../src/client/index.js';
-import { log, task } from '../../src/kit/index.js';
+import { log, once, task } from '../../src/kit/index.js';
 import { errorOf } from '../errors.js';
 import { withCluster } from '../testing/test-cluster-fixture.js';
 
@@ -118,6 +118,42 @@ test('the release waits for the writes in flight, and later writes are not fence
       await lock.release();
       await kv.put('released', '');
     });
+  }));
+
+test.each([false, true])('calls of the kit that outlast the function keep its lock (lost: %s)', (isLost) =>
+  withCluster(async (kv, cluster) => {
+    const tasks = task(kv, 'tasks/', { input: z.string() });
+    const events = log(kv, 'events/', { Seen: z.string() });
+    const event = { type: 'Seen', data: '' } as const;
+    const handle = await tasks.start('first');
+    const calls = [
+      () => events.publish(event),
+      () => events.append('stream', [event], { expected: 0 }),
+      () => task(kv, 'others/', { input: z.string() }).start(''),
+      () => tasks.schedule('daily', { everyMs: 86_400_000, input: '' }),
+      () => handle.cancel(),
+      () => once(kv, 'once/')('id', '', (tx) => tx.put('a', '')),
+    ];
+    const outcomes: unknown[] = [];
+    const run = kv.withLock('locks/a', async (lock) => {
+      if (isLost) await steal(cluster.client(), lock);
+      for (const call of calls)
+        void call().then(
+          () => outcomes.push('OK'),
+          ({ code }) => outcomes.push(code),
+        );
+    });
+    await (isLost ? errorOf(run) : run);
+    expect(outcomes).toEqual(calls.map(() => (isLost ? 'GUARD_FAILED' : 'OK')));
+  }),
+);
+
+test('a lock can be taken inside one of another copy of the package', () =>
+  withCluster(async (kv) => {
+    // The query makes Node load the module again.
+    const copy = await import(`${new URL('../../src/client/calls/fences.ts', import.meta.url).href}?copy.ts`);
+    const outer = new copy.Fence({}, 'locks/outer', { key: 'locks/outer/1', createRevision: 1 });
+    expect(await outer.run(() => kv.withLock('locks/inner', () => 'ran'))).toBe('ran');
   }));
 
 test('other clients, reads, and the work of the client and the kit go on after the loss of the lock', () =>

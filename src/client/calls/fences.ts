@@ -29,12 +29,17 @@ export class Fence {
     this.guard = guard;
   }
 
+  /** Public, because an enclosing fence may be of another copy of this class. */
+  get hasEnded(): boolean {
+    return this.#client === undefined;
+  }
+
   covers(client: object): boolean {
     return this.#client === client;
   }
 
   run<T>(fn: () => T): T {
-    const outer = enclosingFences.getStore()?.filter((fence) => fence.#client !== undefined) ?? [];
+    const outer = enclosingFences.getStore()?.filter((fence) => !fence.hasEnded) ?? [];
     return enclosingFences.run([this, ...outer], fn);
   }
 
@@ -109,6 +114,27 @@ export function fenceWrite<Options extends WriteOptions, T>(
   if (fences?.[0] === undefined || options.guard === null || FencedGuard.is(options.guard)) return write(options);
   const own = checkGuard(options.guard);
   const pending = write({ ...options, guard: new FencedGuard(own ?? fences[0].guard, own !== undefined, fences) });
+  for (const fence of fences) fence.track(pending);
+  return pending;
+}
+
+/**
+ * Runs a call that reads or retries before it writes. Its writes need the locks of `client` that enclose the calling code
+ * now, even if their functions end first, and the releases wait for it.
+ */
+export function keepFences<T>(client: object, call: () => Promise<T>): Promise<T> {
+  const enclosing = enclosingFences.getStore();
+  const fences = enclosing?.filter((fence) => fence.covers(client));
+  if (enclosing === undefined || fences?.[0] === undefined) return call();
+  const copies = fences.map(({ lockName, guard }) => new Fence(client, lockName, guard));
+  const others = enclosing.filter((fence) => !fence.covers(client));
+  const pending = enclosingFences.run([...copies, ...others], async () => {
+    try {
+      return await call();
+    } finally {
+      for (const copy of copies) void copy.end();
+    }
+  });
   for (const fence of fences) fence.track(pending);
   return pending;
 }

@@ -2,7 +2,7 @@
 // delegates to the module that implements it.
 
 import type { Kvorum } from '../../client/index.js';
-import { checkArgumentCount, checkTimeout, rejectExtraArguments } from '../../client/internal.js';
+import { checkArgumentCount, checkTimeout, keepFences, rejectExtraArguments } from '../../client/internal.js';
 import {
   checkFunction,
   checkKeepMs,
@@ -63,14 +63,14 @@ export function createLog<Schemas extends EventSchemas>(store: LogStore): Log<Sc
   const { kv, keys } = store;
   const methods: Log<Schemas> = {
     prefix: keys.prefix,
-    publish: (event) => publish(store, event),
-    append: (stream, events, given) => append(store, stream, events, given),
+    publish: (event) => keepFences(kv, () => publish(store, event)),
+    append: (stream, events, given) => keepFences(kv, () => append(store, stream, events, given)),
     read: (stream, given = {}) => readStream(store, stream, given) as AsyncIterable<Recorded<Schemas>>,
-    erase: (stream) => eraseStream(store, stream),
-    finish: (stream, given) => finish(store, stream, given),
+    erase: (stream) => keepFences(kv, () => eraseStream(store, stream)),
+    finish: (stream, given) => keepFences(kv, () => finish(store, stream, given)),
     retention: async () => (await readRetention(kv, keys)) ?? store.keepMs ?? Infinity,
-    setRetention: (retentionMs) => setRetention(store, retentionMs),
-    forget: async (name) => forgetFollower(kv, keys.cursorKey(checkFollowerName(name))),
+    setRetention: (retentionMs) => keepFences(kv, () => setRetention(store, retentionMs)),
+    forget: async (name) => keepFences(kv, () => forgetFollower(kv, keys.cursorKey(checkFollowerName(name)))),
     in: (tx) => ({
       publish(...given) {
         checkArgumentCount('publish', 1, given, true);

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { Kvorum, TransactionFunction, TransactionScope, TransactOptions } from '../../client/index.js';
-import { checkArgumentCount, withoutFences } from '../../client/internal.js';
+import { checkArgumentCount, keepFences, withoutFences } from '../../client/internal.js';
 import {
   checkFunction,
   checkKeepMs,
@@ -109,7 +109,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
       // A repeat reads the record again, and its commit compares it.
       const send = (): Promise<Uint8Array> => kv.transact((tx) => apply(tx, id, hash, fn), given);
       // A failed call sweeps too, because expired records may be what fills the store.
-      const { response } = await retryUntilResponse(kv, send, given?.signal).finally(sweepIfDue);
+      const { response } = await keepFences(kv, () => retryUntilResponse(kv, send, given?.signal)).finally(sweepIfDue);
       return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
     },
   );

@@ -1,7 +1,7 @@
 // `task`, the entry point of a durable work queue. It validates arguments and delegates to the other files.
 
 import type { Kvorum, TransactionScope } from '../../client/index.js';
-import { checkArgumentCount, rejectExtraArguments } from '../../client/internal.js';
+import { checkArgumentCount, keepFences, rejectExtraArguments } from '../../client/internal.js';
 import { checkFunction, checkName, checkOptions, checkPrefix, checkClient, takingAtMost } from '../common/arguments.js';
 import { ClusterClock } from '../common/cluster-clock.js';
 import type { Running } from '../common/running.js';
@@ -124,7 +124,7 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
 
   async start(input: Input, options: StartOptions = {}): Promise<StartedHandle<Result, Value>> {
     const prepared = this.#starter.prepare(input, options);
-    const isNew = await this.#starter.start(prepared);
+    const isNew = await this.#write(() => this.#starter.start(prepared));
     return Object.assign(this.handle(prepared.id), { isNew });
   }
 
@@ -166,11 +166,13 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
       inspect: takingAtMost('inspect', 1, (options) => this.#admin.inspect(id, options)),
       input: takingAtMost('input', 0, () => this.#readInput(id)),
       result: takingAtMost('result', 1, (options = {}) => this.#results.wait(id, options) as Promise<Result>),
-      send: takingAtMost('send', 3, (name, data, options) => this.#admin.send(id, name, data, options)),
-      cancel: takingAtMost('cancel', 0, () => this.#admin.cancel(id)),
-      retry: takingAtMost('retry', 1, (options) => this.#admin.retry(id, options)),
-      reschedule: takingAtMost('reschedule', 1, (at) => this.#admin.reschedule(id, at)),
-      discard: takingAtMost('discard', 1, (options) => this.#admin.discard(id, options)),
+      send: takingAtMost('send', 3, (name, data, options) =>
+        this.#write(() => this.#admin.send(id, name, data, options)),
+      ),
+      cancel: takingAtMost('cancel', 0, () => this.#write(() => this.#admin.cancel(id))),
+      retry: takingAtMost('retry', 1, (options) => this.#write(() => this.#admin.retry(id, options))),
+      reschedule: takingAtMost('reschedule', 1, (at) => this.#write(() => this.#admin.reschedule(id, at))),
+      discard: takingAtMost('discard', 1, (options) => this.#write(() => this.#admin.discard(id, options))),
     };
   }
 
@@ -180,11 +182,11 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   }
 
   schedule(name: string, options: ScheduleOptions<Input>): Promise<boolean> {
-    return defineSchedule(this.#queue, name, options);
+    return this.#write(() => defineSchedule(this.#queue, name, options));
   }
 
   unschedule(name: string): Promise<boolean> {
-    return removeSchedule(this.#queue.kv, this.#queue.layout, name);
+    return this.#write(() => removeSchedule(this.#queue.kv, this.#queue.layout, name));
   }
 
   schedules(options: SchedulePageOptions = {}): Promise<SchedulePage> {
@@ -200,7 +202,7 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   }
 
   limit(limits: QueueLimits): Promise<void> {
-    return this.#admin.limit(limits);
+    return this.#write(() => this.#admin.limit(limits));
   }
 
   limits(): Promise<QueueLimitStatus> {
@@ -208,11 +210,11 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   }
 
   pause(): Promise<void> {
-    return this.#admin.pause();
+    return this.#write(() => this.#admin.pause());
   }
 
   resume(): Promise<void> {
-    return this.#admin.resume();
+    return this.#write(() => this.#admin.resume());
   }
 
   deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage> {
@@ -220,11 +222,15 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
   }
 
   retryDead(options?: DeadLetterSelection & RetryTaskOptions): Promise<DeadLetterChanges> {
-    return this.#admin.retryDead(options);
+    return this.#write(() => this.#admin.retryDead(options));
   }
 
   discardDead(options?: DeadLetterSelection): Promise<DeadLetterChanges> {
-    return this.#admin.discardDead(options);
+    return this.#write(() => this.#admin.discardDead(options));
+  }
+
+  #write<T>(call: () => Promise<T>): Promise<T> {
+    return keepFences(this.#queue.kv, call);
   }
 
   async #readInput(id: string): Promise<Value | undefined> {
