@@ -2,17 +2,13 @@
 
 import { inspect } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
-import { platform } from '../../src/client/internal.js';
 import { service } from '../../src/kit/index.js';
 import { collect } from '../kit/log-fixture.js';
 import { accessWorld, codeOf, readWrite } from './world.js';
 
 afterEach(() => vi.restoreAllMocks());
 
-const spyOnWarnings = () => vi.spyOn(platform, 'warn').mockImplementation(() => undefined);
-
-test('discovery backs off during a denial, and then follows again', async () => {
-  const warn = spyOnWarnings();
+test('discovery refuses reads and backs off during a denial, and then follows again', async () => {
   const { cluster, admin, user } = await accessWorld({ nodes: 1 });
   const { kv } = await user('ada', readWrite('api/'));
   const retired = await service(admin, 'api/').register({ address: 'old' });
@@ -24,12 +20,15 @@ test('discovery backs off during a denial, and then follows again', async () => 
   await retired.close();
   await service(admin, 'api/').register({ address: 'new' });
   await cluster.advance(10_000);
-  expect([instances.pick()?.address, warn.mock.calls.length]).toEqual(['old', 1]);
+  for (const read of [() => instances.pick(), () => instances.size, () => instances.instances, () => [...instances]])
+    expect(read).toThrow(expect.objectContaining({ code: 'DENIED' }));
   expect(instances.status.state).not.toBe('ended');
   expect(watch.mock.calls.length).toBeLessThan(7);
 
   await admin.access.putUser({ name: 'ada', roles: ['ada'] });
-  await cluster.waitFor(() => instances.size === 1 && instances.pick()?.address === 'new');
+  await cluster.waitFor(
+    () => instances.status.state === 'live' && instances.size === 1 && instances.pick()?.address === 'new',
+  );
   const again = collect(instances.changes());
   await cluster.advance(10);
   instances.close();

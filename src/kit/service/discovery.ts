@@ -2,10 +2,11 @@
 // removes all leased keys at once although their processes still run, and the watch then resends the current
 // state (a resync). An instance that is missing from a resync therefore stays listed for one more TTL, in
 // which it can register again. A watch that fails, for example while a role is missing, is opened again.
+// Until then reads fail, as those of a live view do, because no time bounds how stale the instances are.
 
 import { KvorumError } from '../../base/errors.js';
 import type { Entry, Kvorum, Watch, WatchBatch, WatchStatus } from '../../client/index.js';
-import { platform, rejectExtraArguments } from '../../client/internal.js';
+import { rejectExtraArguments } from '../../client/internal.js';
 import { backoffMs, sleepUnlessAborted } from '../common/backoff.js';
 import { kitLimits } from '../common/limits.js';
 import { parseInstance } from './layout.js';
@@ -29,6 +30,7 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   readonly #closing = new AbortController();
   /** A new object for each failure of the watch, so that a reader of `changes` notices it. */
   #lastFailure: { readonly error: unknown } | undefined;
+  #isFailing = false;
   /** The readers of `changes` that are waiting. */
   readonly #waiters = new Set<() => void>();
 
@@ -46,11 +48,12 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   }
 
   get instances(): readonly Instance<Meta>[] {
+    if (this.#isFailing) throw this.#staleError();
     return this.#instances;
   }
 
   get size(): number {
-    return this.#instances.length;
+    return this.instances.length;
   }
 
   get status(): WatchStatus {
@@ -60,11 +63,11 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
   }
 
   [Symbol.iterator](): Iterator<Instance<Meta>> {
-    return this.#instances[Symbol.iterator]();
+    return this.instances[Symbol.iterator]();
   }
 
   pick(): Instance<Meta> | undefined {
-    return this.#instances[this.#roundRobinIndex++ % Math.max(1, this.size)];
+    return this.instances[this.#roundRobinIndex++ % Math.max(1, this.size)];
   }
 
   async *changes(): AsyncGenerator<readonly Instance<Meta>[], void> {
@@ -72,7 +75,7 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     for (let seen: readonly Instance<Meta>[] | undefined; ;) {
       if (this.#lastFailure !== earlierFailure) throw this.#lastFailure?.error as Error;
       if (this.#closing.signal.aborted) return;
-      if (seen === this.#instances) await new Promise<void>((resolve) => this.#waiters.add(resolve));
+      if (seen === this.#instances || this.#isFailing) await new Promise<void>((resolve) => this.#waiters.add(resolve));
       else yield (seen = this.#instances);
     }
   }
@@ -90,6 +93,13 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
     return Promise.resolve();
   }
 
+  #staleError(): unknown {
+    const cause = this.#lastFailure?.error;
+    if (!KvorumError.is(cause)) return cause;
+    const message = `the discovery of ${this.#prefix} has received no changes since revision ${this.#revision}: ${cause.message}; it resumes when that is resolved`;
+    return new KvorumError(cause.code, message, { details: cause.details, cause });
+  }
+
   #openWatch(): Watch {
     return this.#kv.watch({ prefix: this.#prefix, startRevision: this.#revision + 1 });
   }
@@ -104,6 +114,8 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
           this.#watch = this.#openWatch();
           await this.#watch.started;
           failures = 0;
+          this.#isFailing = false;
+          this.#wakeWaiters();
         }
         for await (const batch of this.#watch) if (!signal.aborted) this.#apply(batch);
         break;
@@ -111,9 +123,8 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
         if (signal.aborted || KvorumError.is(error, 'CLOSED')) break;
         failures++;
         this.#lastFailure = { error };
+        this.#isFailing = true;
         this.#wakeWaiters();
-        if (failures === 1)
-          platform.warn(`the discovery of ${this.#prefix} keeps its last instances while it retries: ${String(error)}`);
       }
       const isDue = await sleepUnlessAborted(clock, backoffMs(clock, failures, retryMsMin, retryMsMax), signal);
       if (!isDue || signal.aborted) break;
@@ -157,7 +168,8 @@ export class ServiceDiscovery<Meta> implements Discovery<Meta> {
 
   #publishInstances(): void {
     const instances = [...this.#instancesByKey.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
-    if (instances.length === this.size && instances.every((one, at) => one === this.#instances[at])) return;
+    if (instances.length === this.#instances.length && instances.every((one, at) => one === this.#instances[at]))
+      return;
     this.#instances = Object.freeze(instances);
     this.#wakeWaiters();
   }

@@ -39,8 +39,8 @@ export interface ServiceRegistration extends AsyncDisposable {
 }
 
 /**
- * The instances of a service, kept up to date in memory. While the cluster is unreachable or denies the read, they stay
- * as they were.
+ * The instances of a service, kept up to date in memory. While the cluster is unreachable, they stay as they were.
+ * While it denies the read, reading them throws DENIED.
  */
 export interface Discovery<Meta = unknown> extends Iterable<Instance<Meta>>, AsyncDisposable {
   /** In order of their ids. The array is replaced, not changed, when an instance comes or goes. */
