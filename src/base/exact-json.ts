@@ -22,15 +22,13 @@ export function parseVerbatim(text: string): unknown {
   return parseWithNumbers(text, (number, source) => (String(number) === source ? number : rawJSON(source)));
 }
 
-/** Like `JSON.stringify`, but also writes the bigints that `parseExactly` returns. */
+/** Like `JSON.stringify`, but writes a bigint as an integer. */
 export function stringifyExactly(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
     // A replacer is several times slower, so it is used only after a failure. Any other failure repeats itself.
-    return JSON.stringify(value, (_name, part: unknown) =>
-      typeof part === 'bigint' && !keepsDigits(String(part)) ? rawJSON(String(part)) : part,
-    );
+    return JSON.stringify(value, (_name, part: unknown) => (typeof part === 'bigint' ? rawJSON(String(part)) : part));
   }
 }
 

@@ -148,6 +148,22 @@ describe('in an array', () => {
     expect((await kv.get(`c${count - 1}/1`)).json()).toEqual({ items });
   });
 
+  test('an update is refused if an edited clone or a new id only looks like another element', async () => {
+    const phones = [
+      { primary: true, number: '1' },
+      { primary: false, number: '2' },
+    ];
+    const Phones = z.object({ items: z.array(z.object({ primary: z.boolean() })) });
+    const swap = (items) => structuredClone(items).map(({ primary }) => ({ primary: !primary }));
+    await expect(change(swap, phones, Phones)).rejects.toThrow('items.0.number');
+    const lines = [
+      { id: 1, sku: 'a', price: 10 },
+      { id: 2, sku: 'b', price: 20 },
+    ];
+    const Lines = z.object({ items: z.array(z.object({ id: z.number(), sku: z.string() })) });
+    await expect(change(() => [{ id: 1, sku: 'b' }], lines, Lines)).rejects.toThrow('.price');
+  });
+
   test('the number of validations does not grow with its length', async () => {
     const countValidations = async (length) => {
       let calls = 0;

@@ -111,6 +111,7 @@ function addUndoCommand(program: Command): void {
       if (flags.json) await writeJson(done);
       else await writeLine(`wrote ${countOf(done.keys, 'key')}, revision ${done.revision}`);
       reportLeasedKeys(done);
+      if (invalidateIndexes) printMessage('call reindex() on the indexed collections whose records were restored');
       if (warning !== undefined) printMessage(warning);
     });
 }

@@ -368,6 +368,8 @@ function rejectLockKey(key: string, lease: PutOptions['lease']): void {
   );
 }
 
-function throwKeysOnlyError(): never {
-  throw check.invalidArgumentError('the entry was read with keysOnly, without its value');
+function throwKeysOnlyError({ keyText }: Entry): never {
+  throw check.invalidArgumentError(
+    `key ${check.describeArgument(keyText)} was read with keysOnly, without its value; omit keysOnly`,
+  );
 }

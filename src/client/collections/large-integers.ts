@@ -10,7 +10,7 @@ export function validateWithoutRounding<Value>(
   validate: () => Value,
 ): Value {
   const describe = (integer: bigint | undefined): string =>
-    `a number cannot hold the stored integer ${integer}, so the schema must accept a bigint there`;
+    `a number cannot hold the stored integer ${integer}, so the schema must accept a bigint there too, as z.union([z.number(), z.bigint()]) does`;
   let value: Value;
   try {
     value = validate();

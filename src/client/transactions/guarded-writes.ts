@@ -29,7 +29,7 @@ interface WriteCalls {
 type GuardFailureHandler = (guard: Guard, error: KvorumError) => Promise<KvorumError>;
 
 const fenceAdvice =
-  'a write inside withLock or lead needs that lock; pass guard: null if it does not, as in a cleanup or a shared batcher';
+  'a write inside withLock or lead needs that lock, so stop and acquire it again; pass guard: null only in a write that is safe without it, as in a cleanup or a shared batcher';
 
 /** Its methods resolve with the error of a failed request. */
 export class GuardedWrites {

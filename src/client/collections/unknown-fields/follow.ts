@@ -12,6 +12,8 @@ interface Origin extends FieldTree {
   partsById?: Map<unknown, Origin[]>;
 }
 
+type FoundObject = readonly [object: Fields, path: readonly string[]];
+
 /** An enumerable symbol, so that a spread copies it, whereas JSON and `Object.keys` skip it. */
 const originMark = Symbol('kvorum.origin');
 
@@ -24,6 +26,8 @@ export class UnknownFields {
   /** The origins that the result is known to contain, and also those that it is presumed to contain. */
   readonly #placed = new Set<Origin>();
   readonly #reached = new Set<Origin>();
+  /** The objects of the result that equal an old one except for their id, which may therefore be a position. */
+  readonly #renumbered = new Set<object>();
   /** The elements of the result that have no origin, each with the origin of its array. */
   readonly #strangers: (readonly [Fields, Origin | undefined])[] = [];
   #lostElements: { readonly owner: Origin; readonly element: Origin; readonly field: string | undefined }[] | undefined;
@@ -80,28 +84,42 @@ export class UnknownFields {
   /** Finds the origins of objects without a mark, as after `structuredClone`, by their content or else by their id. */
   #recognizeMoved(objects: ReadonlyMap<Fields, readonly string[]>): void {
     const origins = listOrigins(this.#root).filter(({ value, path }) => hasFields(value) && path.length > 0);
-    for (const identify of [fingerprintOf, identifyById]) {
-      const unplaced = Map.groupBy(
-        origins.filter((origin) => !this.#placed.has(origin)),
-        ({ value }) => identify(value),
-      );
-      if (unplaced.size === 0) return;
-      const unknown = [...objects].filter(
+    const listUnplaced = (): Origin[] => origins.filter((origin) => !this.#placed.has(origin));
+    const listUnknown = (): FoundObject[] =>
+      [...objects].filter(
         ([object, path]) => hasFields(object) && path.length > 0 && !this.#originByObject.has(object),
       );
-      for (const [identity, found] of Map.groupBy(unknown, ([object]) => identify(object))) {
-        const candidates = identity === undefined ? [] : (unplaced.get(identity) ?? []);
-        const [first] = found;
-        // Several equal objects can be told apart only if none of them has moved.
-        if (candidates.length === 1 && found.length === 1 && first && candidates[0])
-          this.#place(first[0], candidates[0]);
-        else if (
-          candidates.length === found.length &&
-          found.every(([, path], at) => path.join('\0') === candidates[at]?.path.join('\0'))
-        )
-          for (const [at, [object]] of found.entries()) this.#place(object, candidates[at] as Origin);
-      }
+    if (listUnplaced().length === 0) return;
+    this.#pair(listUnplaced(), listUnknown(), fingerprintOf, hasText);
+    const withoutId = (value: unknown): string => fingerprintOf({ ...(value as Fields), id: undefined });
+    const originsByContent = Map.groupBy(listUnplaced(), ({ value }) => withoutId(value));
+    for (const [object] of listUnknown()) {
+      const alike = hasText({ ...object, id: undefined }) ? originsByContent.get(withoutId(object)) : undefined;
+      if (alike !== undefined && idOf(object) !== undefined) this.#renumbered.add(object);
     }
+    const numbered = listUnknown().filter(([object]) => !this.#renumbered.has(object));
+    this.#pair(listUnplaced(), numbered, identifyById, () => true);
+  }
+
+  /** Equal objects can be told apart only if none of them has moved. `provesMove` says whether one can have. */
+  #pair(
+    origins: readonly Origin[],
+    objects: readonly FoundObject[],
+    identify: (value: unknown) => string | undefined,
+    provesMove: (value: unknown) => boolean,
+  ): void {
+    const originsByIdentity = Map.groupBy(origins, ({ value }) => identify(value));
+    for (const [identity, found] of Map.groupBy(objects, ([object]) => identify(object))) {
+      const candidates = identity === undefined ? [] : (originsByIdentity.get(identity) ?? []);
+      if (candidates.length !== found.length) continue;
+      const isUnmoved = found.every(([, path], at) => path.join('\0') === candidates[at]?.path.join('\0'));
+      if (!isUnmoved && (found.length > 1 || !provesMove(found[0]?.[0]))) continue;
+      for (const [at, [object]] of found.entries()) this.#place(object, candidates[at] as Origin);
+    }
+  }
+
+  #trustedIdOf(object: object): unknown {
+    return this.#renumbered.has(object) ? undefined : idOf(object);
   }
 
   /** `presumed` counts unless the object has an origin of its own. */
@@ -131,7 +149,7 @@ export class UnknownFields {
 
   #presumeElement(element: unknown, array: Origin | undefined): Origin | undefined {
     if (!isContainer(element) || this.#originByObject.has(element)) return undefined;
-    const id = idOf(element);
+    const id = this.#trustedIdOf(element);
     const same = id === undefined ? undefined : this.#elementsById(array).get(id);
     if (same?.length === 1 && same[0] !== undefined && !this.#placed.has(same[0])) return same[0];
     this.#strangers.push([element, array]);
@@ -151,14 +169,14 @@ export class UnknownFields {
         [...owner.parts.values()].map((element) => ({ owner, element, field: this.#findLostField(element) })),
       )
       .filter(({ field }) => field !== undefined);
-    const [id, shape] = [idOf(stranger), shapeOf(stranger)];
+    const [id, shape] = [this.#trustedIdOf(stranger), shapeOf(stranger)];
     const lost = this.#lostElements.find(({ owner, element: { value } }) => {
       const hasOtherId = id !== undefined && ![undefined, id].includes(idOf(value));
       return !hasOtherId && (owner === array || shapeOf(value) === shape);
     });
     if (lost === undefined) return;
     throw new Error(
-      `the stored field ${lost.field} is not in the schema, and it is unclear which element of the new value should keep it; copy a changed element with { ...element }, remove and add elements in separate updates, or use put to drop the field`,
+      `the stored field ${lost.field} is not in the schema, and it is unclear which element of the new value should keep it; change the elements of entry.value in place or copy them with { ...element }, which a clone does not replace; remove and add elements in separate updates; or use put to drop the field`,
     );
   }
 
@@ -189,6 +207,11 @@ function originOfPart(parent: Origin, name: string): Origin {
 function idOf(element: unknown): unknown {
   const id = partAt(element, ['id']);
   return typeof id === 'object' ? undefined : id;
+}
+
+/** An edit can easily give one element the flags and numbers of another, so only equal text shows that it has moved. */
+function hasText(value: unknown): boolean {
+  return isContainer(value) ? Object.values(value).some(hasText) : typeof value === 'string' && value !== '';
 }
 
 function shapeOf(value: unknown): string {
