@@ -2,7 +2,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { ExitCode } from './exit-code.js';
-import { Host, hostContext, runOutsideHosts, scenarioName } from './host.js';
+import { type Host, hostContext, runOutsideHosts, scenarioName } from './host.js';
 import type { Replacement, VirtualFunction } from './types.js';
 
 const listenerMethods = [
