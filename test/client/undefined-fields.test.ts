@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { z } from 'zod';
+import { checkTls } from '../../src/client/arguments.js';
 import { withCluster } from '../testing/test-cluster-fixture.js';
 
 const none = undefined;
@@ -93,3 +94,7 @@ test('the idioms of correct programs may pass undefined', () =>
     expect(await kv.range({ prefix: 'a', after: none, limit: none, revision: none }).all()).toHaveLength(1);
     kv.watch({ prefix: 'a', startAfter: none }).close();
   }));
+
+test('the key of tls is no selection, and may be undefined', () => {
+  expect(checkTls({ ca: 'ca.crt', cert: none, key: none })).toMatchObject({ ca: { text: 'ca.crt' }, key: undefined });
+});
