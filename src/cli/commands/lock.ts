@@ -65,7 +65,9 @@ function addLockCommand(program: Command): void {
         '--places <count>',
         '--permits',
         'allow this many holders at once (a semaphore); all holders must give the same count',
-      ).argParser(integerParser(1, 1_000)),
+      )
+        .argParser(integerParser(1, 1_000))
+        .conflicts('shared'),
     )
     .addOption(
       new Option(
