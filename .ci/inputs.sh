@@ -30,7 +30,7 @@ code_of() {
 # pages_of STAGE: the pages that the stage reads. test/scripts/release-results.e2e.test.ts compares this list with the tests.
 pages_of() {
   case $1 in
-    full) printf '%s\n' docs/operations/offsite.md docs/guides/recipes.md ;;
+    full) printf '%s\n' docs/operations/{offsite,restore}.md docs/guides/recipes.md ;;
     compose) echo docs/operations/containers.md ;;
     systemd) printf '%s\n' docs/operations/{deploy,membership,offsite}.md ;;
     kubernetes) echo docs/operations/kubernetes.md ;;

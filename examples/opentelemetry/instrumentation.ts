@@ -93,7 +93,7 @@ function toSpanContext({ traceparent, tracestate }: TraceContext): SpanContext {
 }
 
 function traceRequests(tracer: Tracer, background: boolean): () => void {
-  const channel = tracingChannel<unknown, RequestTrace>('kvorum.request');
+  const channel = tracingChannel<RequestTrace>('kvorum.request');
   const spans = new WeakMap<RequestTrace, Span>();
   const subscribers = {
     // `start` runs in the caller's async context, so the caller's active span becomes the parent.

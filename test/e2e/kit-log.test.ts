@@ -295,7 +295,9 @@ test('kvorum kit overview finds what needs an operator, and task discard --force
     /^prefix +kind +ready +stuck +dead +blocked +oldest ready +overdue schedules +workers +running +delayed +overdue tasks +waiting +oldest waiting +busy key$/,
   );
   expect(table).toContainEqual(
-    expect.stringMatching(/^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0 +0 +1 +0 +1 +\d+ (s|min) +0 s$/),
+    expect.stringMatching(
+      /^trouble\/deep\/ +queue +0 +0 +1 +1 +0 s +0 +0 +0 +1 +0 +1 +([\d.]+ m?s|\d+ min( \d+ s)?) +0 s$/,
+    ),
   );
   expect(await jsonOf('kit overview trouble/deep/')).toMatchObject([{ summaries: [{ dead: 1, blocked: 1 }] }]);
   expect(await linesOf('task show trouble/deep/ next')).toContainEqual(expect.stringMatching(/^blocked +.*fails/));

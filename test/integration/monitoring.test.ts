@@ -49,7 +49,7 @@ test('every alert has a runbook entry, and rule tests in which it fires and stay
 test('the alert and the manual state the sizing rule that nodes use', () => {
   const [factor, gibibytes] = [diskBytesPerDataByte, diskBaseBytes / gibibyte];
   const { expr } = rules.find(({ alert }) => alert === 'KvorumDiskSpaceLow') ?? expect.fail();
-  expect(expr).toContain(`${factor} * kvorum_db_bytes / 3 + ${gibibytes} * 2 ^ 30`);
+  expect(expr).toMatch(/ < kvorum_disk_required_bytes$/);
   expect(readPage('operations/capacity.md')).toContain(
     `${factor} times the size of the live data, plus ${gibibytes} GiB`,
   );

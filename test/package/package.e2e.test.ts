@@ -215,6 +215,7 @@ describe('an installed package', () => {
     expect(packagesLoadedBy('./testing')).toEqual(['msgpackr']);
     expect(packagesLoadedBy('./server')).toEqual([
       '@bufbuild/protobuf',
+      '@exodus/bytes',
       'age-encryption',
       'classic-level',
       'croner',

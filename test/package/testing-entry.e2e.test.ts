@@ -105,7 +105,11 @@ describe('kvorum/testing', () => {
     const [example = '', fix = ''] = blocksOf(page, 'js');
     const { stdout } = await run(example);
     const [story = ''] = blocksOf(page, 'text');
-    const normalize = (text: string) => text.replace(/"startDate":"[^"]+"/g, 'today').replace(/\([^()]+:(\d+)\)/g, '($1)').replace(/[\s#]+/g, ' ');
+    const normalize = (text: string) =>
+      text
+        .replace(/"startDate":"[^"]+"/g, 'today')
+        .replace(/\([^()]+:(\d+)\)/g, '($1)')
+        .replace(/[\s#]+/g, ' ');
     expect(normalize(Buffer.from(stdout, 'latin1').toString())).toContain(normalize(story).trim());
     const fixedExample = example.replace(/^const startWallet.*?^}\);\n/ms, () => `${fix}\n`);
     const fixed = await run(fixedExample.replace('\n  });\n});', '\n  }, { runs: 12 });\n});'));

@@ -112,7 +112,8 @@ const floods: Record<string, (session: ClientHttp2Session) => Promise<unknown>> 
 test.runIf(process.platform === 'linux').each(Object.entries(floods))('a flood of %s', async (_name, flood) => {
   const [terms, residentBytes] = [await termsOfNodes(), memoryBytes('VmRSS')];
   for (let round = 0; round < Number(longRounds ?? 1); round++) {
-    const session = connect(`http://${leader.address}`).on('error', () => undefined);
+    // With its default of 10 MB, Node's client stops reading before the streams have filled their windows.
+    const session = connect(`http://${leader.address}`, { maxSessionMemory: 1_000 }).on('error', () => undefined);
     await flood(session).finally(() => session.destroy());
     const response = await fetch(`http://${leader.address}/v3/kv/put`, {
       method: 'POST',

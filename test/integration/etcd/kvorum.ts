@@ -77,7 +77,7 @@ async function responseOf(kv: Kvorum, operation: Operation): Promise<PlainRespon
       const { span, limit, reverse, keysOnly } = operation;
       const page = { ...span, reverse, keysOnly, ...at(operation.revision) };
       const range = kv.range(limit === undefined ? page : { ...page, limit });
-      const entries = (await range.all()).map(plain);
+      const entries = (await range.all()).map(keysOnly ? plainKey : plain);
       return { revision: range.revision ?? 0, entries };
     }
     case 'count': {
@@ -113,7 +113,8 @@ function resultOf(result: StepResult, step: Step | undefined): PlainResult {
     const { success = [], failure = [] } = step.transaction;
     return { transaction: outcomeOf(transaction, transaction.succeeded ? success : failure) };
   }
-  if (entries !== undefined) return { entries: entries.map(plain), more: more === true };
+  const isKeysOnly = step !== undefined && 'range' in step && step.range.keysOnly === true;
+  if (entries !== undefined) return { entries: entries.map(isKeysOnly ? plainKey : plain), more: more === true };
   if (deleted !== undefined) return { deleted, entries: listOf(previous) };
   // In etcd, a get is a range of one key.
   if (step !== undefined && 'get' in step) return { entries: listOf(entry), more: false };
@@ -126,6 +127,11 @@ function listOf(entry: Entry | undefined): PlainEntry[] {
 
 function plain({ key, value, createRevision, modRevision, version, leaseId }: Entry): PlainEntry {
   return [hex(key), hex(value), createRevision, modRevision, version, leaseId];
+}
+
+/** With `keysOnly`, etcd sends an empty value, and an entry of kvorum has none. */
+function plainKey({ key, createRevision, modRevision, version, leaseId }: Entry): PlainEntry {
+  return [hex(key), '', createRevision, modRevision, version, leaseId];
 }
 
 function hex(bytes: Uint8Array): string {
