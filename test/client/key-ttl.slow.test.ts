@@ -127,9 +127,10 @@ test('a call rejects a ttlMs that it cannot apply', async () => {
     () => kv.put('a', '', { ttlMs, keepLease: true }),
     () => kv.queue('jobs').push('', given),
     () => kv.transact((tx) => tx.put('a', ''), given),
-    () => kv.transact((tx) => tx.delete(...(['a', given] as unknown as [string]))),
   ];
   for (const call of calls) await expect(call()).rejects.toThrow('ttlMs');
+  const deleting = kv.transact((tx) => tx.delete(...(['a', given] as unknown as [string])));
+  await expect(deleting).rejects.toThrow('delete takes one argument');
   expect(await kv.count()).toBe(0);
 });
 

@@ -65,7 +65,7 @@ test('a log that keeps growing is reported with the cause', () =>
     expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="follower"} 1\n');
     expect(metrics).toContain('kvorum_kit_retention_behind{kind="log",prefix="log/",cause="slow"} 0\n');
     const [problem] = (await checkLogRetention(kv, 10_000)).problems;
-    expect(problem?.message).toContain('expired 60 minutes ago: the follower mail has not handled them');
+    expect(problem?.message).toContain('expired 1 h ago: the follower mail has not handled them');
     expect(problem?.advisory).toBeUndefined();
   }));
 

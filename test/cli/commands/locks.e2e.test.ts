@@ -291,7 +291,7 @@ test.each([
   ['It must have the form <lock key>@<fencing token>', 'put a 1 --guard jobs/1f'],
   ['1000 .. 2592000000', 'lease grant 1ms'],
   ['above 0 and up to 30d', 'put a 1 --ttl 0ms'],
-  ['--places cannot be used with --shared', 'lock a --shared --places 2'],
+  ["'--places <count>' cannot be used with option '--shared'", 'lock a --shared --places 2'],
   ['put -- before arguments that start with a hyphen', 'lock a sleep -x'],
   ['cannot run no-such-program', 'lock a -- no-such-program'],
   ['the name has 4090 bytes, its limit is', `lock ${'x'.repeat(4_090)}`],

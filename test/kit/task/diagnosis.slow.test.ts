@@ -21,7 +21,7 @@ test('a dead saga shows its input, its steps, and the stack and cause of the fai
   expect(await handle.inspect()).toMatchObject({
     failedStep: 'ship',
     input: { format: 'json', text: '"ada"', isTruncated: false, bytes: 5, version: 1 },
-    error: { stack: expect.stringContaining('diagnosis.test') as unknown, cause: { name: 'TypeError' } },
+    error: { stack: expect.stringContaining('diagnosis.slow.test') as unknown, cause: { name: 'TypeError' } },
     steps: [
       { id: 'jobs/a#0.0.charge', state: 'done', result: { format: 'msgpack' } },
       { name: 'reserve', state: 'undone' },
@@ -39,7 +39,7 @@ test('large values, long messages and cyclic causes are cut', async () => {
   await f.reach(bad, 'dead');
   const details = await bad.inspect({ charactersMax: 4 });
   expect(details?.input).toMatchObject({ text: '"😀', isTruncated: true, bytes: 400_002 });
-  expect(details?.error?.stack).toContain('diagnosis.test');
+  expect(details?.error?.stack).toContain('diagnosis.slow.test');
   expect(JSON.stringify(details).length).toBeLessThan(16_000);
   expect([(await good.inspect())?.result?.text.length, await good.input()]).toEqual([16_384, undefined]);
   expect(await f.jobs.handle('unknown').inspect()).toBeUndefined();
