@@ -176,6 +176,13 @@ describe('an installed package', () => {
     expect(errors.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
   });
 
+  test('has no `using` declarations, which the webpack of Next.js cannot parse', () => {
+    const hasUsing = (path) => /^\s*(await )?using \w+ =/m.test(readFileSync(path, 'utf8'));
+    const modules = filesOf(join(installed, 'dist')).filter((path) => path.endsWith('.js'));
+    expect(modules).toContain(join(installed, 'dist/client/recipes/recipes.js'));
+    expect(modules.filter(hasUsing)).toEqual([]);
+  });
+
   test('imports only declared dependencies', () => {
     const names = new Set(
       filesOf(join(installed, 'dist'))
