@@ -144,7 +144,7 @@ export function isInsideLock(client: object, name: string): boolean {
   return enclosingFences.getStore()?.some((fence) => fence.lockName === name && fence.covers(client)) === true;
 }
 
-/** Runs work that is shared or continues in the background, so that it does not depend on the locks of whoever starts it. */
+/** Runs shared or background work without the locks of the caller that starts it. */
 export function withoutFences<T>(work: () => T): T {
   return mayBeFenced() ? enclosingFences.run(undefined, work) : work();
 }

@@ -29,7 +29,7 @@ export class UnknownFields {
   /** The objects of the result that equal an old one except for their id, which may therefore be a position. */
   readonly #renumbered = new Set<object>();
   /** The elements of the result that have no origin, each with the origin of its array. */
-  readonly #strangers: (readonly [Fields, Origin | undefined])[] = [];
+  readonly #unmatched: (readonly [Fields, Origin | undefined])[] = [];
   #lostElements: { readonly owner: Origin; readonly element: Origin; readonly field: string | undefined }[] | undefined;
 
   /** `value` is a validated copy that the function does not see. `stored` provides the values of the fields. */
@@ -55,7 +55,7 @@ export class UnknownFields {
     this.unmark();
     this.#recognizeMoved(objects);
     const tree = this.#locate(result, this.#root);
-    for (const [stranger, array] of this.#strangers) this.#checkStranger(stranger, array);
+    for (const [unmatched, array] of this.#unmatched) this.#checkUnmatched(unmatched, array);
     return tree;
   }
 
@@ -152,7 +152,7 @@ export class UnknownFields {
     const id = this.#trustedIdOf(element);
     const same = id === undefined ? undefined : this.#elementsById(array).get(id);
     if (same?.length === 1 && same[0] !== undefined && !this.#placed.has(same[0])) return same[0];
-    this.#strangers.push([element, array]);
+    this.#unmatched.push([element, array]);
     return undefined;
   }
 
@@ -162,14 +162,14 @@ export class UnknownFields {
   }
 
   /** Throws if the element may be a changed copy of one whose unknown fields have no place in the new value. */
-  #checkStranger(stranger: Fields, array: Origin | undefined): void {
+  #checkUnmatched(unmatched: Fields, array: Origin | undefined): void {
     this.#lostElements ??= listOrigins(this.#root)
       .filter(({ value }) => Array.isArray(value))
       .flatMap((owner) =>
         [...owner.parts.values()].map((element) => ({ owner, element, field: this.#findLostField(element) })),
       )
       .filter(({ field }) => field !== undefined);
-    const [id, shape] = [this.#trustedIdOf(stranger), shapeOf(stranger)];
+    const [id, shape] = [this.#trustedIdOf(unmatched), shapeOf(unmatched)];
     const lost = this.#lostElements.find(({ owner, element: { value } }) => {
       const hasOtherId = id !== undefined && ![undefined, id].includes(idOf(value));
       return !hasOtherId && (owner === array || shapeOf(value) === shape);
