@@ -34,7 +34,8 @@ export const longForm: Form = {
   burstIntervalMs: 4 * minuteMs,
   memoryGrowthMax: 0.1,
   sampleIntervalMs: 10_000,
-  settings: {},
+  // The default retention is longer than the run, which must see history compacted.
+  settings: { history: { keepMs: 60 * minuteMs } },
 };
 
 export const shortForm: Form = {

@@ -80,8 +80,7 @@ restore:
 # A CronJob that uploads encrypted backups with rclone. See docs/operations/offsite.md.
 offsite:
   enabled: false
-  # History must be retained for longer than the time between two runs. Unless you set settings.history.keepMs,
-  # the chart sets it to 75 minutes, which suits this schedule.
+  # For a longer schedule, set settings.history.keepMs to more than the time between two runs.
   schedule: '0 * * * *'
   # A job that takes longer fails.
   deadlineSeconds: 3000

@@ -158,7 +158,8 @@ const storeSettings = {
 
 const historySettings = {
   keepMs: {
-    default: 3_600_000,
+    // Hourly backups overlap, even if one of them is late.
+    default: 4_500_000,
     min: 60_000,
     max: Number.MAX_SAFE_INTEGER,
     unit: 'ms',

@@ -25,7 +25,7 @@ export interface TestClusterOptions {
    */
   readonly startDate?: Date | number | undefined;
   /**
-   * How much history the nodes retain. `'production'`, the default, is what a real node does: an hour, and the newest
+   * How much history the nodes retain. `'production'`, the default, is what a real node does: 75 minutes, and the newest
    * 10,000 revisions regardless of their age. `'short'` compacts what is older than a minute.
    */
   readonly history?: 'short' | 'production' | undefined;

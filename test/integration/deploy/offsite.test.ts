@@ -41,33 +41,6 @@ describeWithProgram('helm', 'the CronJob', (helm) => {
     });
   });
 
-  test.each<[string, object, object | undefined]>([
-    ['off-site copies', { offsite }, { keepMs: 4_500_000 }],
-    ['hourly backups', { settings: { backup: { directory: '/b' } } }, { keepMs: 4_500_000 }],
-    ['its own retention', { offsite, settings: { history: { keepMs: 60_000 } } }, { keepMs: 60_000 }],
-    ['frequent backups', { settings: { backup: { directory: '/b', intervalMs: 600_000 } } }, undefined],
-    ['hourly backups by a flag', { extraArgs: ['--backup-dir=/b'] }, { keepMs: 4_500_000 }],
-    [
-      'a flag that overrides a variable',
-      {
-        extraArgs: ['--backup-interval', '60m'],
-        extraEnv: [
-          { name: 'KVORUM_BACKUP_DIR', value: '/b' },
-          { name: 'KVORUM_BACKUP_INTERVAL', value: '10m' },
-        ],
-      },
-      { keepMs: 4_500_000 },
-    ],
-    [
-      'frequent backups by a variable',
-      { extraArgs: ['--backup-dir', '/b'], extraEnv: [{ name: 'KVORUM_BACKUP_INTERVAL', value: '10m' }] },
-      undefined,
-    ],
-  ])('a release with %s has the matching retention of history', async (_name, values, history) => {
-    const file = (await render(helm, values)).find(({ kind }) => kind === 'ConfigMap')?.data?.['cluster.json'] ?? '';
-    expect((JSON.parse(file) as { history?: object }).history).toEqual(history);
-  });
-
   test.each<[object, string]>([
     [{ recipients: [] }, 'always encrypted'],
     [{ recipients: ['AGE-SECRET-KEY-1'] }, '/offsite/recipients/0'],

@@ -45,28 +45,6 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
-{{/*
-Not empty if the members save a backup every hour. As in `kvorum start`, a flag overrides a variable, which overrides
-the settings. An interval from `valueFrom` is unknown here, and counts as an hour.
-*/}}
-{{- define "kvorum.hasHourlyBackups" -}}
-{{- $backup := (.Values.settings | default dict).backup | default dict -}}
-{{- $directory := $backup.directory -}}
-{{- $interval := printf "%dms" (int64 ($backup.intervalMs | default 3600000)) -}}
-{{- range .Values.extraEnv -}}
-{{- if eq .name "KVORUM_BACKUP_DIR" }}{{ $directory = or .value .valueFrom $directory }}{{ end -}}
-{{- if and (eq .name "KVORUM_BACKUP_INTERVAL") (or .value .valueFrom) }}{{ $interval = .value | default "1h" }}{{ end -}}
-{{- end -}}
-{{- $previous := "" -}}
-{{- range .Values.extraArgs -}}
-{{- if regexMatch "^--backup-dir(=|$)" . }}{{ $directory = true }}{{ end -}}
-{{- if hasPrefix "--backup-interval=" . }}{{ $interval = trimPrefix "--backup-interval=" . }}{{ end -}}
-{{- if eq $previous "--backup-interval" }}{{ $interval = . }}{{ end -}}
-{{- $previous = . -}}
-{{- end -}}
-{{- if and $directory (regexMatch "^(1(\\.0+)?h|60m|3600s|3600000ms)$" (toString $interval)) }}true{{ end -}}
-{{- end -}}
-
 {{- define "kvorum.clusterFile" -}}
 {{- $members := list -}}
 {{- $priorities := .Values.leaderPriorities | default list -}}
@@ -81,12 +59,6 @@ the settings. An interval from `valueFrom` is unknown here, and counts as an hou
 {{- $file := deepCopy (.Values.settings | default dict) -}}
 {{- $_ := set $file "name" (include "kvorum.clusterName" .) -}}
 {{- $_ = set $file "members" $members -}}
-{{- /* Hourly backups cover every moment only if history is retained for longer than an hour. */ -}}
-{{- $hasHourlyBackups := include "kvorum.hasHourlyBackups" . -}}
-{{- $history := $file.history | default dict -}}
-{{- if and (or $hasHourlyBackups (.Values.offsite | default dict).enabled) (not (hasKey $history "keepMs")) -}}
-{{- $_ = set $file "history" (set $history "keepMs" 4500000) -}}
-{{- end -}}
 {{- if .Values.tls.enabled -}}
 {{- $tls := dict "folder" "/etc/kvorum/tls" "ca" "{id}/ca.crt" "cert" "{id}/tls.crt" "key" "{id}/tls.key" -}}
 {{- $_ = set $tls "denied" "/etc/kvorum/config/denied" -}}
