@@ -13,7 +13,7 @@ import {
   versionsBodyBytes,
   type BackupTotals,
 } from './bodies.js';
-import { bodyBytesTarget, FrameWriter } from './frames.js';
+import { bodyBytesMax, bodyBytesTarget, FrameWriter, largeHeaderFormatVersion } from './frames.js';
 import { requiredFormatVersion, encodeHeader, type BackupHeader } from './header.js';
 
 export class BackupEncoder {
@@ -22,8 +22,10 @@ export class BackupEncoder {
 
   /** Encodes the header frame. Call this first. */
   encodePreamble(header: BackupHeader): Uint8Array {
-    this.frameWriter.formatVersion = requiredFormatVersion(header);
-    return this.frameWriter.write('header', encodeHeader(header));
+    const body = encodeHeader(header);
+    this.frameWriter.formatVersion =
+      body.length > bodyBytesMax ? largeHeaderFormatVersion : requiredFormatVersion(header);
+    return this.frameWriter.write('header', body);
   }
 
   /**

@@ -83,6 +83,7 @@ const fieldValidators: Readonly<Record<keyof BackupHeader, FieldValidator>> = {
   isAccessEnabled: (value) => value === undefined || typeof value === 'boolean',
   salvage: (value) => value === undefined || isSalvageSummary(value),
   ttlLeases: (value) => value === undefined || typeof value === 'string',
+  longLeases: (value) => value === undefined || typeof value === 'string',
 };
 
 const fieldNames = Object.keys(fieldValidators) as (keyof BackupHeader)[];

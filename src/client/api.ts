@@ -724,7 +724,8 @@ export interface Cluster {
    * ```ts
    * import { writeFile } from 'node:fs/promises';
    *
-   * await writeFile('shop.backup', await kv.backup());
+   * // The backup holds all data and password hashes, so only its owner may read the new file.
+   * await writeFile('shop.backup', await kv.backup(), { mode: 0o600, flag: 'wx', flush: true });
    * ```
    */
   backup(options?: BackupOptions): Promise<Backup>;

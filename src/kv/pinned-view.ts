@@ -15,6 +15,15 @@ import { orderedKinds, type TableKinds } from './tables/index.js';
 
 type FetchCallback = (error: Error | undefined, records: readonly StoreRecord[]) => void;
 
+/** A table of which a view copies only some records. */
+export interface PartialTable {
+  readonly prefix: ByteString;
+  includes(key: ByteString): boolean;
+}
+
+/** The key prefix of a table to copy whole, or a part of a table. */
+export type ViewTable = ByteString | PartialTable;
+
 const pageRecordsMax = 1_024;
 const pageBytesMax = 262_144;
 
@@ -25,7 +34,7 @@ export class PinnedView implements StoreView {
    */
   readCount = 0;
   private readonly store: OrderedStore;
-  private readonly prefixes: readonly ByteString[];
+  private readonly tables: readonly PartialTable[];
   private readonly onEnded: () => void;
   private spool = new RecordSpool();
   /** The reads that are waiting for `captureTables` to finish; `undefined` once it has finished. */
@@ -33,12 +42,14 @@ export class PinnedView implements StoreView {
   private failure: Error | undefined;
 
   /**
-   * `tables` lists the key prefixes of the tables to copy. `onEnded` is called once, when the view closes or
+   * `tables` lists the tables to copy. `onEnded` is called once, when the view closes or
    * expires and no longer needs history to be kept.
    */
-  constructor(store: OrderedStore, tables: readonly ByteString[], onEnded: () => void = () => undefined) {
+  constructor(store: OrderedStore, tables: readonly ViewTable[], onEnded: () => void = () => undefined) {
     this.store = store;
-    this.prefixes = [metadataPrefix, ...tables].sort();
+    this.tables = [metadataPrefix, ...tables]
+      .map((table) => (typeof table === 'string' ? { prefix: table, includes: () => true } : table))
+      .sort((a, b) => (a.prefix < b.prefix ? -1 : 1));
     this.onEnded = onEnded;
   }
 
@@ -100,14 +111,15 @@ export class PinnedView implements StoreView {
   }
 
   private copyTables(position: number, after: ByteString, done: DoneCallback): void {
-    const prefix = this.prefixes[position];
-    if (prefix === undefined) return done(undefined);
-    const page = { ...prefixRange(prefix, after, pageRecordsMax), bytesMax: pageBytesMax };
+    const table = this.tables[position];
+    if (table === undefined) return done(undefined);
+    const page = { ...prefixRange(table.prefix, after, pageRecordsMax), bytesMax: pageBytesMax };
     this.store.fetchRange(page, (error, records) => {
       if (error !== undefined || this.failure !== undefined) return done(error);
       const last = records.at(-1);
       if (last === undefined) return this.copyTables(position + 1, '', done);
-      this.spool.append(records);
+      const included = records.filter(({ key }) => table.includes(key));
+      if (included.length > 0) this.spool.append(included);
       this.copyTables(position, last.key, done);
     });
   }
@@ -125,7 +137,7 @@ export function tablePrefixes(kinds: TableKinds): ByteString[] {
 }
 
 /** Opens a view of an idle store. The caller must not write to the store while the view is open. */
-export function openIdleStoreView(store: OrderedStore, tables: readonly ByteString[]): StoreView {
+export function openIdleStoreView(store: OrderedStore, tables: readonly ViewTable[]): StoreView {
   const view = new PinnedView(store, tables);
   view.captureTables(() => undefined);
   return view;

@@ -134,7 +134,7 @@ describe.each(['plain', 'packed'])('a small backup, %s', (form) => {
       const rotten = Buffer.from(backup);
       rotten[bit >> 3] = (rotten[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       // A higher format version gets its own error, because that file may be intact.
-      const isVersion = bit >> 3 >= 8 && bit >> 3 < 12 && rotten.readUInt32BE(8) > 4;
+      const isVersion = bit >> 3 >= 8 && bit >> 3 < 12 && rotten.readUInt32BE(8) > 5;
       expect([bit, verdictOf(rotten)]).toEqual([bit, isVersion ? 'FORMAT' : 'CORRUPT']);
     }
   });

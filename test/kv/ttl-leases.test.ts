@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { BackupDecoder } from '../../src/backup/decoder.js';
 import { BackupEncoder } from '../../src/backup/encoder.js';
-import { decodeTtlLeases, encodeTtlLeases } from '../../src/kv/backup/ttl-leases.js';
+import { decodeLeases, encodeLeases } from '../../src/kv/backup/ttl-leases.js';
 import type { RestorePlan } from '../../src/kv/backup/types.js';
 import { RestoreWriter } from '../../src/kv/backup/writer.js';
 import { kvLimits, type ClientOperation } from '../../src/kv/commands.js';
@@ -140,6 +140,25 @@ describe('a restore', () => {
     expect(timesLeft).toEqual({ voucher: 100_000, used: 70_000 });
   });
 
+  test('keeps etcd leases of ten minutes or more as etcd leases, with their renewals', () => {
+    const yearMs = 365 * 86_400_000;
+    const bench = new Bench();
+    bench.one({ kind: 'raiseFormat', level: 11 });
+    const ttlsMs = { short: 599_000, idle: 600_000, renewed: 600_000, year: yearMs };
+    for (const [at, [key, ttlMs]] of Object.entries(ttlsMs).entries())
+      bench.runAll([{ kind: 'grantLease', leaseId: at + 1, ttlMs, shared: true }, attach(key, at + 1)]);
+    bench.nowMs = savedMs;
+    bench.run({ kind: 'keepLeases', leaseIds: [1, 3] });
+    bench.write();
+    const first = restore(bench.store, savedMs + 1_000);
+    expect(first.timesLeft).toEqual({ idle: 579_000, renewed: 599_000, year: yearMs - 21_000 });
+    expect([first.counts.leasedKeys, first.bench.machine.leaseCount('ttl')]).toEqual([1, 0]);
+    expect(restore(first.bench.store, savedMs + 590_000).timesLeft).toEqual({
+      renewed: 10_000,
+      year: yearMs - 610_000,
+    });
+  });
+
   test('gives a store that can be transferred and restored again, and whose keys expire', () => {
     const { bench } = restore(source().store, savedMs + 1_000);
     const copy = new FakeStore();
@@ -156,22 +175,41 @@ describe('a restore', () => {
 });
 
 describe('the leases in a backup', () => {
-  const lease = { id: Number.MAX_SAFE_INTEGER, ttlMs: kvLimits.leaseTtlMsMax, remainingMs: kvLimits.leaseTtlMsMax };
+  const { leaseTtlMsMax: ttlMs, sharedLeaseTtlMsMax: longMs } = kvLimits;
+  const lease = { id: Number.MAX_SAFE_INTEGER, holdsTtlKeys: true, ttlMs, remainingMs: ttlMs };
+  const long = { id: 7, holdsTtlKeys: false, ttlMs: longMs, remainingMs: longMs };
+  const { ttlLeases = '' } = encodeLeases([{ ...lease, ttlMs: 1_000, remainingMs: 1_000 }]);
 
-  test('hold the largest numbers, and fit into the header when the table is full', () => {
-    expect(decodeTtlLeases(encodeTtlLeases([lease]))).toEqual([lease]);
-    const full = { ...header, ttlLeases: encodeTtlLeases([lease]).repeat(kvLimits.leasesMax) };
-    const [part] = new BackupDecoder().push(new BackupEncoder().encodePreamble(full));
-    expect(part).toEqual({ kind: 'header', header: full });
+  test('hold the largest numbers', () => {
+    expect([...decodeLeases(encodeLeases([lease, long])).values()]).toEqual([lease, long]);
+  });
+
+  test('have space for a TTL lease of 400 days', () => {
+    const { longLeases = '' } = encodeLeases([{ id: 1, holdsTtlKeys: true, ttlMs: 34_560_000_000, remainingMs: 2 }]);
+    expect(Buffer.from(longLeases, 'base64').toString('hex')).toBe(
+      '00000000000001' + '00080befc000' + '000000000002' + '0100',
+    );
   });
 
   test.each([
-    ['truncated', encodeTtlLeases([lease]).slice(4)],
-    ['not base64', `${encodeTtlLeases([lease])}!`],
-    ['repeated', encodeTtlLeases([lease, lease])],
-    ['without an id', encodeTtlLeases([{ ...lease, id: 0 }])],
-    ['longer than their TTL', encodeTtlLeases([{ ...lease, ttlMs: 1_000 }])],
-  ])('are rejected if they are %s', (_name, text) => {
-    expect(() => decodeTtlLeases(text)).toThrow('the backup is corrupt');
+    ['ttlLeases', ttlLeases.repeat(kvLimits.leasesMax), 1],
+    ['longLeases', encodeLeases([long]).longLeases?.repeat(70_000), 1],
+    ['longLeases', encodeLeases([long]).longLeases?.repeat(kvLimits.leasesMax + kvLimits.reservedLeases), 5],
+  ])('fit into the header, which needs a new version only if it is large: %s %#', (field, text, version) => {
+    const full = { ...header, [field]: text };
+    const bytes = Buffer.from(new BackupEncoder().encodePreamble(full));
+    expect(bytes.readUInt32BE(8)).toBe(version);
+    expect([...new BackupDecoder().push(bytes)]).toEqual([{ kind: 'header', header: full }]);
+  });
+
+  test.each([
+    ['truncated', { ttlLeases: ttlLeases.slice(4) }],
+    ['not base64', { ttlLeases: `${ttlLeases}!` }],
+    ['repeated', encodeLeases([lease, lease])],
+    ['in both fields', encodeLeases([lease, { ...long, id: lease.id }])],
+    ['without an id', encodeLeases([{ ...lease, id: 0 }])],
+    ['longer than their TTL', encodeLeases([{ ...long, ttlMs: 1_000 }])],
+  ])('are rejected if they are %s', (_name, encoded) => {
+    expect(() => decodeLeases(encoded)).toThrow('the backup is corrupt');
   });
 });

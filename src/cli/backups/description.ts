@@ -98,6 +98,7 @@ export function backupToJson({
     ...(isEncrypted === true && { encrypted: true }),
     ...header,
     ttlLeases: undefined,
+    longLeases: undefined,
     period,
   };
   if (totals === undefined) return metadata;

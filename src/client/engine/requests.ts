@@ -9,7 +9,7 @@ import { commandLevels, formatLevels, findNewestFeature } from '../../kv/format-
 import { changeAccessCodec } from '../../wire/commands/access.js';
 import { encodeTransaction, transactionBytes } from '../../wire/commands/transactions.js';
 import type { OutgoingFrame } from '../../wire/clients/request-codec.js';
-import type { ClientFrame, ReadFrame } from '../../wire/clients/requests.js';
+import { onlyCopiedLeasesLevel, type ClientFrame, type ReadFrame } from '../../wire/clients/requests.js';
 import type { ResponseFrame } from '../../wire/clients/responses.js';
 
 /**
@@ -250,9 +250,13 @@ const traitsByRequestKind = {
     commandLevels.grantLease,
     ({ after }: EngineRead<'leaseKeys'>) => after.length,
   ),
-  leaseTimes: baseReadTraits('leaseTimes', commandLevels.ttlLease, ({ leases }: EngineRead<'leaseTimes'>) =>
-    leases.reduce((bytes, { key }) => bytes + key.length + 16, 0),
-  ),
+  leaseTimes: {
+    ...baseReadTraits('leaseTimes', commandLevels.ttlLease, ({ leases }: EngineRead<'leaseTimes'>) =>
+      leases.reduce((bytes, { key }) => bytes + key.length + 16, 0),
+    ),
+    requiredFormatLevel: ({ onlyCopied }) =>
+      onlyCopied === undefined ? commandLevels.ttlLease : onlyCopiedLeasesLevel,
+  },
   listAccess: baseReadTraits('accessPage', commandLevels.changeAccess),
   explainAccess: baseReadTraits('accessExplained', commandLevels.changeAccess),
   whoami: baseReadTraits('identity', commandLevels.changeAccess),

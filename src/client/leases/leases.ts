@@ -134,6 +134,14 @@ export class Leases {
     }
   }
 
+  /** Grants a lease as the etcd API does. This client does not renew it. */
+  async grantShared(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
+    for (;;) {
+      const id = await this.#tryToGrant({ ttlMs, shared: true }, options, (granted) => granted);
+      if (id !== undefined) return id;
+    }
+  }
+
   async list(options: CallOptions): Promise<readonly LeaseReport[]> {
     const found: LeaseReport[] = [];
     for (;;) {
@@ -227,7 +235,7 @@ export class Leases {
    * grant is still tracked as in flight, so that a concurrent `close` cannot miss the lease.
    */
   async #tryToGrant<T>(
-    grant: Pick<GrantLeaseOperation, 'ttlMs' | 'holdsTtlKeys'>,
+    grant: Pick<GrantLeaseOperation, 'ttlMs' | 'holdsTtlKeys' | 'shared'>,
     options: WriteOptions,
     accept: (id: LeaseId) => T,
   ): Promise<T | undefined> {

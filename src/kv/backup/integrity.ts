@@ -8,18 +8,21 @@ import { commandLevels } from '../format-level.js';
 import { revisionMarginMin, mayFollowRevisionGap } from '../revision-gaps.js';
 import { formatHashHex, hashRecord, type ContentHash } from '../state-hash.js';
 import type { SavedState } from './state.js';
-import { decodeTtlLeases } from './ttl-leases.js';
+import { decodeLeases } from './ttl-leases.js';
 import type { SavedVersion } from './types.js';
 
 /** The fields that link a version to the previous version of its key. */
 export type VersionLink = Pick<SavedVersion, 'deleted' | 'createRevision' | 'version'>;
 
 /** Throws `CORRUPT` unless a cluster can start from the state once its revisions are raised by `revisionOffset`. */
-export function checkRestorableState(
-  { index, revision, ttlLeases, formatLevel }: SavedState,
-  revisionOffset: number,
-): void {
-  if (decodeTtlLeases(ttlLeases).length > 0 && formatLevel < commandLevels.ttlLease) {
+export function checkRestorableState(state: SavedState, revisionOffset: number): void {
+  const { index, revision, formatLevel } = state;
+  if (
+    decodeLeases(state)
+      .values()
+      .some(({ holdsTtlKeys }) => holdsTtlKeys) &&
+    formatLevel < commandLevels.ttlLease
+  ) {
     throw incompleteBackupError(`it has TTL leases at format level ${formatLevel}`);
   }
   if (revision + revisionOffset + revisionMarginMin > Number.MAX_SAFE_INTEGER || index === 0) {

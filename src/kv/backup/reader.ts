@@ -6,6 +6,7 @@ import { assert } from '../../base/assert.js';
 import type { ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
 import { accessControlLevel, etcdApiLevel } from '../format-level.js';
+import type { ViewTable } from '../pinned-view.js';
 import { catchKvorumError } from '../records/failure.js';
 import { recordKinds } from '../record-kinds.js';
 import {
@@ -13,7 +14,6 @@ import {
   prefixRange,
   historyRangeAfter,
   revisionTimePrefix,
-  ttlLeasePrefix,
   versionKey,
   type AppliedRecord,
   type HistoryPosition,
@@ -27,7 +27,7 @@ import type { StoreRecord, StoreView } from '../store.js';
 import { revisionTimeRecord } from '../tables/revision-times.js';
 import { CurrentVersionFilter } from '../snapshot/current-versions.js';
 import { readSavedAccess, type SavedAccess } from './access.js';
-import { readTtlLeases } from './lease-records.js';
+import { leaseDeadlineRecords, readSavedLeases } from './lease-records.js';
 import { readRevisionTimes, revisionTimePageRecords } from './revision-times.js';
 import type { SavedState } from './state.js';
 import { RevisionTimeline } from './timeline.js';
@@ -43,7 +43,7 @@ const pageBytesMax = 1_048_576;
 const currentOnlyPageRecordsMax = 256;
 
 /** The tables that a `BackupStateReader` needs in its view. */
-export const backupTablePrefixes: readonly ByteString[] = [accessPrefix, revisionTimePrefix, ttlLeasePrefix];
+export const backupTablePrefixes: readonly ViewTable[] = [accessPrefix, revisionTimePrefix, leaseDeadlineRecords];
 
 type StateCallback = (error: Error | undefined, state: SavedState | undefined) => void;
 type PartCallback = (error: Error | undefined, part: SavedPart | undefined) => void;
@@ -134,9 +134,9 @@ export class BackupStateReader {
   }
 
   private readLeases(known: SavedState, done: StateCallback): void {
-    readTtlLeases(this.view, known.clusterTimeMs, (error, ttlLeases) => {
+    readSavedLeases(this.view, known.clusterTimeMs, (error, leases) => {
       if (error !== undefined) return done(error, undefined);
-      const state = ttlLeases === '' ? known : { ...known, ttlLeases };
+      const state = { ...known, ...leases };
       if (this.currentOnly) this.readSize(state, 0, done);
       else this.readHistoryStart(state, done);
     });

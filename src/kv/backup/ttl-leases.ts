@@ -1,19 +1,26 @@
-// Encodes the TTL leases of a backup. They are in its header.
+// Encodes the leases of a backup (kv/copied-leases.ts). They are in two fields of its header, as base64 of big-endian
+// records:
 //
-//   lease:  u56 id, u32 ttlMs, u32 remainingMs, big-endian, as 20 characters of base64
+//   ttlLeases    u56 id, u32 ttlMs, u32 remainingMs
+//   longLeases   u56 id, u48 ttlMs, u48 remainingMs, u8 kind (0: etcd lease, 1: TTL lease), u8 zero
 //
-// The header of a cluster with `kvLimits.leasesMax` leases therefore fits into one frame.
+// A lease is in `ttlLeases` if it fits there, because that is the only field that release 0.9.0 reads.
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type LeaseId } from '../commands.js';
+import type { SavedState } from './state.js';
 
-export interface SavedTtlLease {
+export interface SavedLease {
   readonly id: LeaseId;
+  /** False for an etcd lease. */
+  readonly holdsTtlKeys: boolean;
   /** The time that a renewal gives the lease. */
   readonly ttlMs: number;
   /** The time left at the last entry of the backup. */
   readonly remainingMs: number;
 }
+
+export type EncodedLeases = Pick<SavedState, 'ttlLeases' | 'longLeases'>;
 
 export interface BackupTimes {
   /** The latest time that a leader has logged. */
@@ -22,7 +29,13 @@ export interface BackupTimes {
   readonly savedMs?: number;
 }
 
-const leaseBytes = 15;
+const idBytes = 7;
+const layouts = {
+  ttlLeases: { recordBytes: 15, timeBytes: 4 },
+  longLeases: { recordBytes: 21, timeBytes: 6 },
+} as const;
+const kindOffset = 19;
+const fieldNames = ['ttlLeases', 'longLeases'] as const;
 
 /**
  * The time that a restore at `nowMs` subtracts from each `remainingMs`. It counts from the last entry, which on an idle or
@@ -36,35 +49,55 @@ export function backupAgeMs({ wallTimeMs, savedMs = wallTimeMs }: BackupTimes, n
   return Math.max(0, nowMs - (isLoggedTimeAhead ? savedMs : wallTimeMs));
 }
 
-/** The encodings of consecutive lists can be concatenated. */
-export function encodeTtlLeases(leases: readonly SavedTtlLease[]): string {
-  const bytes = Buffer.allocUnsafe(leases.length * leaseBytes);
-  for (const [position, { id, ttlMs, remainingMs }] of leases.entries()) {
-    const at = position * leaseBytes;
+/** Omits a field without leases. */
+export function encodeLeases(leases: readonly SavedLease[]): EncodedLeases {
+  const byField = Map.groupBy(leases, ({ holdsTtlKeys, ttlMs }) =>
+    holdsTtlKeys && ttlMs < 2 ** 32 ? 'ttlLeases' : 'longLeases',
+  );
+  return Object.fromEntries([...byField].map(([field, group]) => [field, encodeField(field, group)]));
+}
+
+/** Throws `CORRUPT`. */
+export function decodeLeases(encoded: EncodedLeases): Map<LeaseId, SavedLease> {
+  const leases = new Map<LeaseId, SavedLease>();
+  for (const lease of fieldNames.flatMap((field) => decodeField(field, encoded[field]))) {
+    const { id, holdsTtlKeys, ttlMs, remainingMs } = lease;
+    const ttlMsMax = holdsTtlKeys ? kvLimits.leaseTtlMsMax : kvLimits.sharedLeaseTtlMsMax;
+    if (!Number.isSafeInteger(id) || id === 0 || leases.has(id) || ttlMs > ttlMsMax || remainingMs > ttlMs) {
+      throw new KvorumError('CORRUPT', `the backup is corrupt: lease ${id} is repeated, or has an invalid ID or TTL`);
+    }
+    leases.set(id, lease);
+  }
+  return leases;
+}
+
+function encodeField(field: keyof EncodedLeases, leases: readonly SavedLease[]): string {
+  const { recordBytes, timeBytes } = layouts[field];
+  const bytes = Buffer.alloc(leases.length * recordBytes);
+  for (const [position, { id, holdsTtlKeys, ttlMs, remainingMs }] of leases.toSorted((a, b) => a.id - b.id).entries()) {
+    const at = position * recordBytes;
     bytes.writeUIntBE(Math.floor(id / 2 ** 32), at, 3);
     bytes.writeUInt32BE(id % 2 ** 32, at + 3);
-    bytes.writeUInt32BE(ttlMs, at + 7);
-    bytes.writeUInt32BE(remainingMs, at + 11);
+    bytes.writeUIntBE(ttlMs, at + idBytes, timeBytes);
+    bytes.writeUIntBE(remainingMs, at + idBytes + timeBytes, timeBytes);
+    if (field === 'longLeases' && holdsTtlKeys) bytes[at + kindOffset] = 1;
   }
   return bytes.toString('base64');
 }
 
-/** Throws `CORRUPT`. */
-export function decodeTtlLeases(text = ''): SavedTtlLease[] {
+function decodeField(field: keyof EncodedLeases, text = ''): SavedLease[] {
+  const { recordBytes, timeBytes } = layouts[field];
   const bytes = Buffer.from(text, 'base64');
-  if (bytes.length % leaseBytes !== 0 || bytes.toString('base64') !== text) {
-    throw new KvorumError('CORRUPT', `the backup is corrupt: ttlLeases is not base64 of ${leaseBytes} bytes per lease`);
+  if (bytes.length % recordBytes !== 0 || bytes.toString('base64') !== text) {
+    throw new KvorumError('CORRUPT', `the backup is corrupt: ${field} is not base64 of ${recordBytes} bytes per lease`);
   }
-  const leases: SavedTtlLease[] = [];
-  for (let at = 0; at < bytes.length; at += leaseBytes) {
-    const id = bytes.readUIntBE(at, 3) * 2 ** 32 + bytes.readUInt32BE(at + 3);
-    const ttlMs = bytes.readUInt32BE(at + 7);
-    const remainingMs = bytes.readUInt32BE(at + 11);
-    const isInOrder = Number.isSafeInteger(id) && id > (leases.at(-1)?.id ?? 0);
-    if (!isInOrder || ttlMs > kvLimits.leaseTtlMsMax || remainingMs > ttlMs) {
-      throw new KvorumError('CORRUPT', `the backup is corrupt: lease ${id} is out of order or has an invalid TTL`);
-    }
-    leases.push({ id, ttlMs, remainingMs });
-  }
-  return leases;
+  return Array.from({ length: bytes.length / recordBytes }, (_, position) => {
+    const at = position * recordBytes;
+    return {
+      id: bytes.readUIntBE(at, 3) * 2 ** 32 + bytes.readUInt32BE(at + 3),
+      holdsTtlKeys: field === 'ttlLeases' || bytes[at + kindOffset] === 1,
+      ttlMs: bytes.readUIntBE(at + idBytes, timeBytes),
+      remainingMs: bytes.readUIntBE(at + idBytes + timeBytes, timeBytes),
+    };
+  });
 }

@@ -16,7 +16,7 @@ export interface SavedVersion extends HistoryPosition {
   readonly value: Uint8Array;
   readonly createRevision: Revision;
   readonly version: number;
-  /** The lease that the key was attached to, or 0. Only TTL leases are backed up themselves (ttl-leases.ts). */
+  /** The lease that the key was attached to, or 0. Only some leases are backed up (kv/copied-leases.ts). */
   readonly leaseId: LeaseId;
 }
 

@@ -2,6 +2,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { LeaseId } from '../../kv/commands.js';
+import { isCopiedLease } from '../../kv/copied-leases.js';
 import type { StateMachine } from '../../kv/state-machine.js';
 import { isSharedOwner, mayUseOwned } from '../../kv/tables/owner.js';
 import type {
@@ -98,7 +99,8 @@ export function buildLeaseKeysResponse(
 /**
  * Returns the remaining time of each requested lease, without checking its owner. An ordinary lease must hold the given
  * key. A TTL lease need not, because a mirror asks about past versions; its id is random, so the caller can only have
- * read it from a key. Returns `undefined` while an entry is partly applied.
+ * read it from a key. With `onlyCopied`, neither need a long etcd lease, whose time left etcd shows to every user too.
+ * Returns `undefined` while an entry is partly applied.
  */
 export function buildLeaseTimesResponse(
   state: LeaseSource,
@@ -110,7 +112,8 @@ export function buildLeaseTimesResponse(
     const found = state.leasesAfter(leaseId - 1, 1);
     if (found === undefined) return undefined;
     const [lease] = found;
-    if (lease?.id !== leaseId || !(lease.holdsTtlKeys || lease.keys.has(key))) continue;
+    if (lease?.id !== leaseId) continue;
+    if (!(frame.onlyCopied === true ? isCopiedLease(lease) : lease.holdsTtlKeys || lease.keys.has(key))) continue;
     leases.push({ leaseId, remainingMs: toLeaseSummary(state, lease).remainingMs, holdsTtlKeys: lease.holdsTtlKeys });
   }
   return { kind: 'leaseTimes', requestId: frame.requestId, formatLevel, leases };

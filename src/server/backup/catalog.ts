@@ -75,8 +75,8 @@ export async function readBackupSummary(chunks: AsyncIterable<Uint8Array>): Prom
   try {
     for await (const chunk of chunks) {
       for (const frame of frames.push(chunk)) {
-        // A catalog holds the headers of many files, and the leases of one can take two megabytes.
-        header ??= { ...decodeHeaderFrame(frame), ttlLeases: undefined };
+        // A catalog holds the headers of many files, and the leases of one can take three megabytes.
+        header ??= { ...decodeHeaderFrame(frame), ttlLeases: undefined, longLeases: undefined };
         if (!needsRevisionTimes(header)) return { header, period: backupPeriod(header) };
         if (frame.kind === 'revisionTimes') collectRevisionTimes(times, decodeRevisionTimeFrame(frame));
       }

@@ -7,10 +7,10 @@ import { join } from 'node:path';
 import type { ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { readSavedAccess, type SavedAccess } from '../../kv/backup/access.js';
-import { toSavedTtlLease } from '../../kv/backup/lease-records.js';
+import { leaseDeadlineRecords, SavedLeaseCollector } from '../../kv/backup/lease-records.js';
 import type { SavedState } from '../../kv/backup/state.js';
 import type { SavedPart, SavedVersion } from '../../kv/backup/types.js';
-import { encodeTtlLeases, type SavedTtlLease } from '../../kv/backup/ttl-leases.js';
+import { encodeLeases, type EncodedLeases } from '../../kv/backup/ttl-leases.js';
 import { kvLimits } from '../../kv/commands.js';
 import { accessControlLevel, checkSupportedLevel, isLargeValue, currentFormatSupport } from '../../kv/format-level.js';
 import { tablePrefixes } from '../../kv/pinned-view.js';
@@ -23,7 +23,6 @@ import {
   livePrefix,
   tombstoneKey,
   tombstonePrefix,
-  ttlLeasePrefix,
   versionKey,
   versionPrefix,
   withoutPrefix,
@@ -92,31 +91,25 @@ export async function salvageStore(
     wallTimeMs: applied?.wallTimeMs ?? 0,
     supersededBytes: applied?.supersededBytes ?? 0,
     ...found,
-    ...(applied && (await salvageTtlLeases(records, applied))),
+    ...(applied && (await salvageLeases(records, applied))),
   };
   const access = applied && (await readVerifiedAccess(records, applied));
   // The hash that proves the access table complete covers the leases too.
-  if (access === undefined && state.formatLevel >= currentFormatSupport.commandLevels.ttlLease) {
-    report.addLoss(
-      'possibly the deadlines of keys with a TTL: a restore drops such keys, and export --from-backup --leased reads them',
-    );
+  if (access === undefined && state.formatLevel >= currentFormatSupport.commandLevels.etcdOption) {
+    report.addLoss('possibly the deadlines of keys with a TTL: a restore drops a key whose deadline is lost');
   }
   return { state, appliedIndex: applied?.appliedIndex ?? 0, access, versions: readSelectedVersions(records) };
 }
 
 /** A restore drops and counts the keys of a lease whose record is unreadable. */
-async function salvageTtlLeases(
-  records: SalvagedRecords,
-  { clusterTimeMs, formatLevel }: AppliedRecord,
-): Promise<Pick<SavedState, 'ttlLeases'>> {
-  if (formatLevel < currentFormatSupport.commandLevels.ttlLease) return {};
-  const leases: SavedTtlLease[] = [];
-  for await (const record of records.scanPrefix(ttlLeasePrefix)) {
-    const lease = tryReadUnlessCorrupt(() => toSavedTtlLease(record, clusterTimeMs));
-    // Ended leases reappear if their deletions are unreadable, and could exceed the size of a header.
-    if (lease !== undefined && lease.remainingMs > 0 && leases.length < kvLimits.leasesMax) leases.push(lease);
+async function salvageLeases(records: SalvagedRecords, { clusterTimeMs }: AppliedRecord): Promise<EncodedLeases> {
+  const collector = new SavedLeaseCollector(clusterTimeMs);
+  for await (const record of records.scanPrefix(leaseDeadlineRecords.prefix)) {
+    if (leaseDeadlineRecords.includes(record.key)) tryReadUnlessCorrupt(() => collector.add(record));
   }
-  return leases.length === 0 ? {} : { ttlLeases: encodeTtlLeases(leases) };
+  // Ended leases reappear if their deletions are unreadable, and could exceed the size of a header.
+  const leases = collector.leases.filter(({ remainingMs }) => remainingMs > 0);
+  return encodeLeases(leases.slice(0, kvLimits.leasesMax + kvLimits.reservedLeases));
 }
 
 /** Stores each key's newest write. Returns the highest revision, and whether every record could be decoded. */

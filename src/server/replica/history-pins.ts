@@ -2,10 +2,9 @@
 // an outgoing snapshot reads. Each view pins history: compacted history is not removed while a view is open.
 // A view can expire only while it delays such a removal, and the backup or snapshot that reads it then fails.
 
-import type { ByteString } from '../../base/bytes.js';
 import type { Clock, Millis } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import { PinnedView } from '../../kv/pinned-view.js';
+import { PinnedView, type ViewTable } from '../../kv/pinned-view.js';
 import type { OrderedStore } from '../../kv/store.js';
 
 /** A view that is not read for this long expires. */
@@ -43,7 +42,7 @@ export class HistoryPins {
   }
 
   /** Requests a new view. Its reads wait until `pinNextView` has pinned it. */
-  requestView(tables: readonly ByteString[]): PinnedView {
+  requestView(tables: readonly ViewTable[]): PinnedView {
     const view: PinnedView = new PinnedView(this.store, tables, () => {
       this.requestedViews.delete(view);
       if (!this.usageByPinnedView.delete(view) || this.isPinned) return;

@@ -7,8 +7,8 @@
 // Nothing is removed while a view is open. Removal also pauses while the store frees the space of earlier removals.
 
 import { assert } from '../../base/assert.js';
-import type { ByteString } from '../../base/bytes.js';
 import type { DoneCallback, Millis, NodeEnv, TimerHandle } from '../../base/env.js';
+import type { ViewTable } from '../../kv/pinned-view.js';
 import type { StoreOperation, StoreView } from '../../kv/store.js';
 import type { LogIndex } from '../../raft/types.js';
 import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
@@ -120,7 +120,7 @@ export class StoreWriter {
    * Opens a view that contains at least what is durable now, including the tables with these key prefixes.
    * Its first read waits for a pause between two batches.
    */
-  openView(tables: readonly ByteString[]): StoreView {
+  openView(tables: readonly ViewTable[]): StoreView {
     const view = this.pins.requestView(tables);
     this.runMaintenance();
     return view;
