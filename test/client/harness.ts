@@ -42,13 +42,26 @@ export class Harness {
   readonly cluster: FakeCluster;
   readonly engine: ClientEngine;
 
-  constructor(options: { seed?: number; size?: number; endpoints?: string[]; limits?: Partial<ClientLimits> } = {}) {
+  constructor(
+    options: {
+      seed?: number;
+      size?: number;
+      endpoints?: string[];
+      limits?: Partial<ClientLimits>;
+      hasTokenFile?: boolean;
+    } = {},
+  ) {
     this.world = new FakeWorld(options.seed ?? 1);
     this.cluster = new FakeCluster(this.world, options.size ?? 3);
-    this.engine = new ClientEngine(this.world.env, {
-      endpoints: options.endpoints ?? this.cluster.endpoints,
-      limits: options.limits ?? {},
-    });
+    const { env } = this.world;
+    const network = { ...env.network, hasTokenFile: options.hasTokenFile === true };
+    this.engine = new ClientEngine(
+      { ...env, network },
+      {
+        endpoints: options.endpoints ?? this.cluster.endpoints,
+        limits: options.limits ?? {},
+      },
+    );
     this.world.handler = this.engine.networkHandler;
     this.engine.start();
   }

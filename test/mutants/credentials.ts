@@ -31,8 +31,8 @@ export const credentialMutants: readonly Mutant[] = [
     id: 'CR5',
     name: 'a watch gives up when its token file is renewed late',
     test: {
-      file: 'test/access/jwt.e2e.test.ts',
-      name: 'a token file keeps locks and watches through expiry, a late renewal and key rotation',
+      file: 'test/client/token-renewal.test.ts',
+      name: 'a refused stream is retried for a minute if there is a token file: true, 30000 ms',
     },
     edits: [
       {
