@@ -18,6 +18,7 @@ import type { StorageEvent } from '../events.js';
 import { SegmentBatchReader, type Batch } from './batches.js';
 import {
   commitFrameBytes,
+  decodeBatchWallMs,
   decodeCommit,
   decodeFrame,
   decodeSegmentHeader,
@@ -60,6 +61,8 @@ export interface ScannedLog {
   readonly chainChecksum: number;
   /** The last batch held nothing but its commit frame. */
   readonly isLastBatchEmpty: boolean;
+  /** A time of the node's wall clock by which all entries had arrived, if their last batch has one. */
+  readonly lastEntryWallMs: number | undefined;
   readonly sealedSegments: SealedSegment[];
   /** The segment and offset for the next batch. In an empty segment, `offset` is the end of the header. */
   readonly activeSegment: Segment;
@@ -114,6 +117,7 @@ class Recovery {
   private hardState: HardState = { currentTerm: 0, votedFor: undefined, commitIndex: 0 };
   private commitIndex: LogIndex = 0;
   private configurations: LogEntry[] = [];
+  private lastEntryWallMs: number | undefined;
   private lastBatch: { readonly segment: Segment; readonly batch: Batch } | undefined;
 
   constructor(options: RecoverOptions) {
@@ -243,6 +247,8 @@ class Recovery {
     }
     this.commitIndex = commitIndex;
     this.lastBatch = { segment, batch };
+    const entry = batch.frames.find(({ kind }) => kind === frameKinds.entry);
+    if (entry !== undefined) this.lastEntryWallMs = decodeBatchWallMs(entry, batch.commit);
   }
 
   private replayFrame(segment: Segment, frame: Frame, offset: number): string | undefined {
@@ -333,6 +339,7 @@ class Recovery {
       sequence: last.batch.commit.sequence,
       chainChecksum: last.batch.commit.chainChecksum,
       isLastBatchEmpty: last.batch.frames.length === 0,
+      lastEntryWallMs: this.lastEntryWallMs,
       sealedSegments: this.sealedSegments,
       activeSegment,
       offset: this.offset,

@@ -119,6 +119,8 @@ export function openWal(options: WalOptions): OpenedWal {
 
 /** An open log. Use `openWal` to create one. */
 export class Wal {
+  /** A time of this node's wall clock by which the recovered entries had arrived, if it was recorded. */
+  readonly recoveredEntriesWallMs: number | undefined;
   private readonly options: WalOptions;
   private readonly walIndex: WalIndex;
   private readonly writer: WalWriter;
@@ -146,6 +148,7 @@ export class Wal {
 
   constructor(options: WalOptions, scanned: ScannedLog) {
     this.options = options;
+    this.recoveredEntriesWallMs = scanned.lastEntryWallMs;
     this.walIndex = scanned.walIndex;
     this.knownCommitIndex = scanned.hardState.commitIndex;
     this.appendedIndex = scanned.walIndex.lastIndex;

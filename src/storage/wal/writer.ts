@@ -7,7 +7,7 @@ import { DurationHistogram } from '../../base/histogram.js';
 import type { Clock, DiskFile, DoneCallback } from '../../base/env.js';
 import type { HardState, LogEntry, LogIndex, Term } from '../../raft/types.js';
 import { BatchEncoder } from './encoder.js';
-import { commitFrameBytes, frameBytes, segmentHeaderBytes, startFrameBytes } from './format.js';
+import { commitFrameBytes, frameBytes, segmentHeaderBytes, startFrameBytes, encodeBatchTime } from './format.js';
 import type { WalIndex } from './entry-index.js';
 import type { ReadableSegment } from './reader.js';
 import type { ScannedLog } from './recovery.js';
@@ -176,7 +176,8 @@ export class WalWriter {
     synced: (batch: readonly QueuedWrite[]) => void,
   ): void {
     const { encoder, walIndex } = this;
-    encoder.begin(active.checksumSeed, this.sequence + 1, this.chainChecksum);
+    const time = encodeBatchTime(this.options.clock.wallMs());
+    encoder.begin(active.checksumSeed, this.sequence + 1, this.chainChecksum, time);
     if (isFresh) {
       encoder.addSegmentStart(walIndex.lastIndex, walIndex.lastTerm, walIndex.baseIndex, walIndex.baseTerm);
       encoder.addHardState(this.hardState, this.commitIndex);
