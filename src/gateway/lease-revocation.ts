@@ -1,8 +1,8 @@
-// Revokes a lease for the HTTP and etcd APIs. They refuse a TTL lease, because their callers see its id on one key and
-// cannot know that it also holds the keys of others.
+// Revokes a lease for the HTTP and etcd APIs. They refuse a TTL lease themselves, because the state machine does so only
+// from format level 14.
 
-import { KvorumError } from '../base/errors.js';
 import type { Guard, LeaseId } from '../kv/commands.js';
+import { ttlLeaseRevocationError } from '../kv/operations/leases/ttl-lease-error.js';
 import type { Backend, BackendCallOptions, Command, RequestResult } from './backend.js';
 import { validateTimeoutMs } from './validation.js';
 
@@ -18,12 +18,7 @@ export async function revokeOrdinaryLease(
   const isKnownAsOrdinary = backend.findLeaseTtlMs(leaseId) !== undefined && !backend.isTtlLease(leaseId);
   // This node may not have applied the grant yet. The read also authenticates the caller before it learns the kind.
   if (!isKnownAsOrdinary) await backend.readIndex(call);
-  if (backend.isTtlLease(leaseId)) {
-    throw new KvorumError(
-      'INVALID_ARGUMENT',
-      `lease ${leaseId} is a TTL lease, which may also hold the keys of other callers, so it cannot be revoked; delete the key or change its TTL instead`,
-    );
-  }
+  if (backend.isTtlLease(leaseId)) throw ttlLeaseRevocationError(leaseId);
   const command = { kind: 'write', operation: { kind: 'revokeLease', leaseId } } as const;
   const timeoutMs = Math.max(1, Math.round(deadlineMs - clock.nowMs()));
   return backend.execute(guard === undefined ? command : { ...command, guard }, {

@@ -444,6 +444,16 @@ export interface AgeTtlLeasesCommand {
   readonly byMs: number;
 }
 
+/**
+ * Moves the deadlines of TTL leases earlier by the length of an outage, during which cluster time stood still. It
+ * affects only leases that were last granted or renewed at or before `throughMs`, in cluster time.
+ */
+export interface CountOutageCommand {
+  readonly kind: 'countOutage';
+  readonly byMs: number;
+  readonly throughMs: number;
+}
+
 export type Command =
   | ClientCommand
   | LoginCommand
@@ -451,7 +461,8 @@ export type Command =
   | UpgradeFormatCommand
   | CompactHistoryCommand
   | ExpireLeasesCommand
-  | AgeTtlLeasesCommand;
+  | AgeTtlLeasesCommand
+  | CountOutageCommand;
 
 /** Commands that only a leader proposes. */
 export type LeaderCommand = Exclude<Command, ClientCommand>;

@@ -321,6 +321,11 @@ export class StateMachine {
     return this.tables.leases.get(id)?.holdsTtlKeys === true;
   }
 
+  /** The last entry that has aged the TTL leases since this state was loaded, or 0. */
+  get ttlLeasesAgedAtIndex(): number {
+    return this.tables.leases.agedAtIndex;
+  }
+
   leaseCount(kind: 'ordinary' | 'ttl'): number {
     return this.tables.leases.capacity.countOfKind(kind === 'ttl');
   }
@@ -344,7 +349,7 @@ export class StateMachine {
 
   /** Whether a renewal by the principal would be applied now. */
   mayRenew(lease: Lease, principal: PrincipalName | undefined): boolean {
-    return mayRenew(this.tables, lease, principal, this.formatSupport.commandLevels.renewalRights <= this.formatLevel);
+    return mayRenew(this.tables, lease, principal, this.formatSupport.commandLevels, this.formatLevel);
   }
 
   /**

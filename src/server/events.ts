@@ -198,6 +198,8 @@ type LeadershipEvent =
     }
   /** The leader's disk is nearly full, so it transfers leadership. */
   | { readonly kind: 'handsOverForRoom' }
+  /** The leader has proposed to shorten the time left of keys with a TTL by an outage that a majority measured. */
+  | { readonly kind: 'outageCounted'; readonly outageMs: Millis }
   /** There has been no leader for longer than an election takes. `reasons` is this node's diagnosis. */
   | { readonly kind: 'noLeader'; readonly forMs: Millis; readonly reasons: string };
 

@@ -24,7 +24,7 @@ test('neither API revokes a TTL lease, even on a node that has not applied its g
   expect([status, text]).toEqual([400, expect.stringContaining('delete the key')]);
   const revoking = new EtcdNode(cluster, node).call('Lease.LeaseRevoke', { ID: BigInt(leaseId) });
   expect(await statusOf(revoking)).toMatch(/^3 .*is a TTL lease.*delete the key/);
-  expect(await kv.revokeLease(leaseId)).toBe(1);
+  expect(await kv.get('cart')).toBeDefined();
 });
 
 test('TTL leases are labelled, and do not fill the pages of locks', async () => {

@@ -169,6 +169,10 @@ export const commandOf: fc.Arbitrary<Command> = fc.oneof(
   },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireLeases' as const }) },
   { weight: 1, arbitrary: fc.constant({ kind: 'ageTtlLeases' as const, byMs: 20_000 }) },
+  {
+    weight: 1,
+    arbitrary: fc.nat(100_000).map((throughMs) => ({ kind: 'countOutage' as const, byMs: 20_000, throughMs })),
+  },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireTables' as const }) },
   { weight: 1, arbitrary: revisionOf.map((revision) => ({ kind: 'compactHistory' as const, revision })) },
 );

@@ -103,9 +103,10 @@ export class KvModel {
       due.sort(([a, first], [b, second]) => first.deadlineMs - second.deadlineMs || a - b);
       return this.endLeases(due.map(([id]) => id));
     }
-    if (command.kind === 'ageTtlLeases') {
+    if (command.kind === 'ageTtlLeases' || command.kind === 'countOutage') {
+      const throughMs = command.kind === 'countOutage' ? command.throughMs : Infinity;
       for (const [id, lease] of this.leases) {
-        if (lease.holdsTtlKeys)
+        if (lease.holdsTtlKeys && lease.deadlineMs <= throughMs + lease.ttlMs)
           this.leases.set(id, { ...lease, deadlineMs: Math.max(0, lease.deadlineMs - command.byMs) });
       }
       return this.result('OK');
@@ -204,6 +205,7 @@ export class KvModel {
       for (const id of operation.leaseIds) {
         const lease = this.leases.get(id);
         if (lease === undefined || isDenied(lease, principal) || !this.mayWriteKeys(id, principal)) continue;
+        if (lease.holdsTtlKeys && lease.ttlMs < kvLimits.leaseTtlMsMax) continue;
         this.leases.set(id, { ...lease, deadlineMs: this.clusterTimeMs + lease.ttlMs });
         count++;
       }
@@ -214,6 +216,8 @@ export class KvModel {
       if (lease === undefined) return this.result('LEASE_NOT_FOUND');
       if (isDenied(lease, principal)) return this.result('DENIED');
       if (lease.holdsTtlKeys && !this.mayWriteKeys(operation.leaseId, principal)) return this.result('DENIED');
+      const hasKeys = now.values().some(({ leaseId }) => leaseId === operation.leaseId);
+      if (lease.holdsTtlKeys && hasKeys) return this.result('INVALID_ARGUMENT');
       return this.endLeases([operation.leaseId]);
     }
     const current = now.get(operation.key);

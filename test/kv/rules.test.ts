@@ -92,6 +92,7 @@ describe('operations', () => {
       'fleetLogins',
       'shortCompares',
       'ttlLeaseRights',
+      'sharedTtlLeases',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

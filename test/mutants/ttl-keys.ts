@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.js';
 
 const restore = { file: 'test/kv/ttl-leases.test.ts', name: 'subtracts the time since the backup from each TTL: 0 ms' };
+const outages = 'test/server/replica/outages.test.ts';
 
 export const ttlKeyMutants: readonly Mutant[] = [
   {
@@ -73,5 +74,77 @@ export const ttlKeyMutants: readonly Mutant[] = [
       name: "measures the age of the backup when the saver's clock was behind",
     },
     edits: [{ file: 'kv/backup/ttl-leases.ts', find: ' && nowMs < wallTimeMs', replace: '' }],
+  },
+  {
+    id: 'OUT1',
+    name: 'the clock of one voter ends a TTL',
+    test: {
+      file: outages,
+      name: 'a TTL counts the outage that a majority has measured: one of two clocks is far ahead',
+    },
+    edits: [
+      {
+        file: 'server/replica/outages/counter.ts',
+        find: "return { kind: 'countOutage', byMs, throughMs };",
+        replace:
+          "return { kind: 'countOutage', byMs: Math.max(byMs, ...this.reportByVoter.values().map((each) => each.byMs)), throughMs };",
+      },
+    ],
+  },
+  {
+    id: 'OUT2',
+    name: 'an outage ages the keys that were written after it',
+    test: { file: outages, name: 'an outage ends a TTL, but neither a lease nor a key that was written afterwards' },
+    edits: [{ file: 'kv/tables/leases.ts', find: 'lease.ttlMs > throughMs', replace: 'lease.ttlMs > throughMs + 1e9' }],
+  },
+  {
+    id: 'OUT3',
+    name: 'a voter reports an outage that is already counted',
+    test: { file: outages, name: 'consecutive outages add up' },
+    edits: [
+      {
+        file: 'server/replica/outages/counter.ts',
+        find: 'ttlLeasesAgedAtIndex > index',
+        replace: 'ttlLeasesAgedAtIndex < 0',
+      },
+    ],
+  },
+  {
+    id: 'OUT4',
+    name: 'setting the wall clocks of running nodes ends a TTL',
+    test: {
+      file: outages,
+      name: 'a clock that was wrong before the outage, or is set while the nodes run, ends no TTL',
+    },
+    edits: [
+      {
+        file: 'server/replica/outages/meter.ts',
+        find: 'arrival.wallMs, monotonicMs)',
+        replace: 'arrival.wallMs, monotonicMs + 1e12)',
+      },
+    ],
+  },
+  {
+    id: 'OUT5',
+    name: 'the leader accepts the report of a voter that has not applied the last count',
+    test: { file: outages, name: 'the leader ignores a report that was sent before the outage was counted' },
+    edits: [
+      {
+        file: 'server/replica/outages/counter.ts',
+        find: 'appliedIndex < this.agedThroughIndex',
+        replace: 'appliedIndex < 0 * this.agedThroughIndex',
+      },
+    ],
+  },
+  {
+    id: 'OUT6',
+    name: 'revoking the lease of one key with a TTL deletes the others',
+    test: {
+      file: 'test/client/ttl-lease-sharing.test.ts',
+      name: 'a TTL lease with keys can be neither revoked nor renewed',
+    },
+    edits: [
+      { file: 'kv/operations/leases/revoke-lease.ts', find: 'lease.keys.size > 0', replace: 'lease.keys.size > 2' },
+    ],
   },
 ];

@@ -266,6 +266,13 @@ export const peerFrameOf = {
     historyBytesPerSecond: fc.option(uint, { nil: undefined }),
     logBytesPerSecond: fc.option(uint, { nil: undefined }),
   }),
+  outage: fc.record({
+    kind: fc.constant('outage' as const),
+    clusterTimeMs: uint,
+    ageMs: uint,
+    throughMs: uint,
+    appliedIndex: uint,
+  }),
   spaceReport: fc.record({
     kind: fc.constant('spaceReport' as const),
     neededBytes: uint,
@@ -741,6 +748,7 @@ export const command: fc.Arbitrary<Command> = fc.oneof(
   { weight: 8, arbitrary: clientCommand },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireTables' as const }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('ageTtlLeases' as const), byMs: uint }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('countOutage' as const), byMs: uint, throughMs: uint }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('compactHistory' as const), revision: uint }) },
   { weight: 1, arbitrary: fc.constant({ kind: 'expireLeases' as const }) },
   {

@@ -48,6 +48,7 @@ const leaderCommands = {
   compactHistory,
   expireLeases,
   ageTtlLeases,
+  countOutage: ageTtlLeases,
   login,
 } satisfies {
   [K in LeaderCommandKind]: LeaderCommandRule<Extract<LeaderCommand, { kind: K }>>;

@@ -6,7 +6,8 @@ import type { ByteString } from '../../base/bytes.js';
 import type { IntervalSet } from '../access/intervals.js';
 import { idempotencyRecordSpan } from '../access/model.js';
 import type { ApplyContext } from '../apply-context.js';
-import type { LeaseId, PrincipalName } from '../commands.js';
+import { kvLimits, type LeaseId, type PrincipalName } from '../commands.js';
+import type { CommandLevels } from '../format-level.js';
 import type { Tables } from '../tables/index.js';
 import type { Lease, LeaseTable } from '../tables/leases.js';
 import { isOwner, isSharedOwner, mayUseOwned } from '../tables/owner.js';
@@ -49,15 +50,19 @@ export function mayRevoke(
 
 /**
  * A renewal keeps the lease's keys alive, so it needs write access to all of them, even from the owner.
- * `checksKeys` is true if the format level has this rule.
+ * Renewing a TTL lease would extend the lives of unrelated keys. Only a lease with the longest TTL needs renewals, because
+ * a client cannot round that TTL up (client/leases/shared-leases.ts).
  */
 export function mayRenew(
   tables: Tables,
   lease: Lease,
   principal: PrincipalName | undefined,
-  checksKeys: boolean,
+  levels: CommandLevels,
+  formatLevel: number,
 ): boolean {
   if (!mayUseOwned(lease.owner, principal)) return false;
+  if (lease.holdsTtlKeys && lease.ttlMs < kvLimits.leaseTtlMsMax && levels.sharedTtlLeases <= formatLevel) return false;
+  const checksKeys = levels.renewalRights <= formatLevel;
   return !checksKeys || !tables.access.state.isEnabled || mayWriteKeys(tables, lease, principal);
 }
 

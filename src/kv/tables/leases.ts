@@ -87,6 +87,8 @@ export class LeaseTable implements ReplicatedTable {
   readonly capacityAfterEviction = new LeaseCapacity();
   /** Leases expire through their own command, which also deletes their keys. */
   readonly nextDeadlineMs = undefined;
+  /** The last entry that has aged the TTL leases since the table was loaded, or 0. It is not stored. */
+  agedAtIndex = 0;
   private readonly leases = new Map<LeaseId, LeaseState>();
   private readonly evictionQueue = new EvictionQueue();
   private readonly deadlinePages = new DeadlinePages(this.hash);
@@ -171,10 +173,10 @@ export class LeaseTable implements ReplicatedTable {
     return evicted;
   }
 
-  /** Moves the deadlines of all TTL leases earlier. */
-  ageTtlLeases(byMs: number): void {
+  /** Moves the deadlines of the TTL leases earlier, except those that were granted or renewed after `throughMs`. */
+  ageTtlLeases(byMs: number, throughMs: number): void {
     for (const lease of this.leases.values()) {
-      if (!lease.holdsTtlKeys) continue;
+      if (!lease.holdsTtlKeys || lease.deadlineMs - lease.ttlMs > throughMs) continue;
       this.setDeadline(lease, Math.max(0, lease.deadlineMs - byMs));
       lease.recordDeadlineMs = lease.deadlineMs;
       this.markDirty(lease);

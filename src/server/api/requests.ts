@@ -21,6 +21,7 @@ import {
   type TransactionOperation,
 } from '../../kv/commands.js';
 import { findNewestFeature } from '../../kv/format-level.js';
+import { ttlLeaseRevocationError } from '../../kv/operations/leases/ttl-lease-error.js';
 import type { HeavyRead } from '../../kv/state-machine.js';
 import { findSingleKey } from '../../kv/operations/index.js';
 import { mutationType } from '../../kv/operations/transactions/mutations.js';
@@ -354,6 +355,9 @@ export class Requests {
       case 'INVALID_ARGUMENT':
         if (command.operation.kind === 'changeAccess') {
           return errorToResponse(requestId, accessChangeError(command.operation, count));
+        }
+        if (command.operation.kind === 'revokeLease') {
+          return errorToResponse(requestId, ttlLeaseRevocationError(command.operation.leaseId));
         }
         return errorResponse(requestId, code, invalidStepMessage(command.operation, result));
       case 'LEASE_NOT_FOUND':

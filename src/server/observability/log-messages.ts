@@ -3,6 +3,7 @@
 
 import type { LogFields } from '../../base/env.js';
 import { describeProgress } from '../../base/progress-meter.js';
+import { formatDuration } from '../../base/units.js';
 import { raftSettings } from '../../raft/config.js';
 import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
 import { describeLeasedKeys } from '../backup/restore-summary.js';
@@ -409,6 +410,11 @@ const logMessages = {
     rateLimitKey: peerRateLimitKey,
   },
   handsOverForRoom: { level: 'warn', text: () => 'disk nearly full: transferring leadership' },
+  outageCounted: {
+    level: 'info',
+    text: ({ outageMs }) =>
+      `a majority has measured an outage of ${formatDuration(outageMs)}; keys with a TTL count it`,
+  },
   // Members.
   membersChanged: {
     level: 'info',

@@ -14,6 +14,7 @@ import type {
   SpaceReport,
   StateHashFrame,
   StoreProbeFrame,
+  OutageFrame,
   WriteLimitFrame,
 } from '../../wire/peers/frames.js';
 import type { RelayFrame } from '../../wire/peers/relay-frames.js';
@@ -76,6 +77,7 @@ export interface PeersOptions {
   onPriority(peer: NodeId, frame: PriorityFrame): void;
   onSpaceReport(peer: NodeId, report: SpaceReport): void;
   onWriteLimit(peer: NodeId, frame: WriteLimitFrame): void;
+  onOutage(peer: NodeId, frame: OutageFrame): void;
   /** Handles a relay frame from an authenticated member. An exception closes the link. */
   onRelayFrame(peer: NodeId, frame: RelayFrame): void;
   /** An authenticated link to or from the peer has closed, so frames may have been lost. */

@@ -71,9 +71,12 @@ export class ClusterClock {
     if (newest > 0) this.loggedTimes = this.loggedTimes.slice(newest);
   }
 
-  /** From now on, time advances with this node's monotonic clock. */
-  startLeading(): void {
-    this.currentMs = this.newestLoggedMs + this.leaderActiveMs;
+  /**
+   * From now on, time advances with this node's monotonic clock. After an outage it starts at least a millisecond later,
+   * so that timestamps tell the leases before the outage from those after it.
+   */
+  startLeading(followsOutage = false): void {
+    this.currentMs = this.newestLoggedMs + Math.max(this.leaderActiveMs, followsOutage ? 1 : 0);
     this.isLeading = true;
     this.lastAdvancedMs = this.clock.nowMs();
   }
@@ -98,7 +101,8 @@ export class ClusterClock {
     if (this.isLeading) this.currentMs += stepMs;
   }
 
-  private get newestLoggedMs(): Millis {
+  /** The newest timestamp in the log. */
+  get newestLoggedMs(): Millis {
     return this.loggedTimes.at(-1)?.clusterTimeMs ?? 0;
   }
 

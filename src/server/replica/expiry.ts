@@ -4,7 +4,7 @@
 // writes none. These checks run once per heartbeat, except while more leases are due than one entry can expire.
 
 import type { Millis } from '../../base/env.js';
-import type { LeaderCommand, Revision } from '../../kv/commands.js';
+import type { AgeTtlLeasesCommand, CountOutageCommand, LeaderCommand, Revision } from '../../kv/commands.js';
 import type { LogIndex } from '../../raft/types.js';
 import { encodeCommand } from '../../wire/commands/command-codec.js';
 import { encodeEntryPayload } from '../../wire/commands/entry-codec.js';
@@ -84,11 +84,11 @@ export class ExpiryProposer {
   }
 
   /** Returns the index of the entry, or `undefined` if this node cannot propose it now. */
-  proposeTtlAging(byMs: Millis): LogIndex | undefined {
+  proposeTtlAging(command: AgeTtlLeasesCommand | CountOutageCommand): LogIndex | undefined {
     const { raft, formatLevel, formatSupport } = this.context;
-    if (this.isHalted || raft.role !== 'leader' || formatLevel < formatSupport.commandLevels.ageTtlLeases)
+    if (this.isHalted || raft.role !== 'leader' || formatLevel < formatSupport.commandLevels[command.kind])
       return undefined;
-    const commands: LeaderCommand[] = [{ kind: 'ageTtlLeases', byMs }, { kind: 'expireLeases' }];
+    const commands: LeaderCommand[] = [command, { kind: 'expireLeases' }];
     return this.propose(
       encodeEntryPayload(this.clusterClock.nextEntryTimes(), formatLevel, commands.map(encodeCommand)),
     );

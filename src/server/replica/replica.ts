@@ -34,6 +34,8 @@ import { assertIndexOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaderLeaseGuard } from './lease-guard.js';
 import { LogRetention } from '../resources/log-retention.js';
+import { OutageCounter } from './outages/counter.js';
+import { OutageMeter } from './outages/meter.js';
 import { Pacing } from './pacing/pacing.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
@@ -76,7 +78,9 @@ export class Replica implements RaftOutputHandler {
   private readonly leaseGuard: LeaderLeaseGuard;
   private readonly voterTiming: VoterTimingFeed;
   private tickTimer: TimerHandle | undefined;
-  readonly expiryProposer: ExpiryProposer;
+  private readonly expiryProposer: ExpiryProposer;
+  private readonly outageMeter: OutageMeter;
+  readonly outages: OutageCounter;
   private readonly historyRetention: HistoryRetention;
   private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;
@@ -115,7 +119,9 @@ export class Replica implements RaftOutputHandler {
     this.clusterClock = new ClusterClock(clock, config.raft.electionTimeoutMsMin / 2, stateMachine);
     this.leaseGuard = new LeaderLeaseGuard(context);
     this.voterTiming = new VoterTimingFeed(context);
+    this.outageMeter = new OutageMeter(clock);
     this.observeTimestamps(options.recoveredState.log.recentEntries);
+    this.outageMeter.recover(this.raft.lastIndex, this.clusterClock.newestLoggedMs, options.wal.recoveredEntriesWallMs);
     this.historyRetention = new HistoryRetention(context);
     this.historyDropper = new HistoryDropper(context);
     this.freeSpace = this.createFreeSpaceGuard();
@@ -136,6 +142,7 @@ export class Replica implements RaftOutputHandler {
     this.expiryProposer = new ExpiryProposer(context, this.clusterClock, (timeMs) =>
       this.takeRevisionToCompact(timeMs),
     );
+    this.outages = new OutageCounter(context, this.outageMeter, this.clusterClock, this.expiryProposer);
     this.sender = this.createSnapshotSender();
     this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
@@ -301,7 +308,8 @@ export class Replica implements RaftOutputHandler {
     const { leaderId, term, isLeader } = now;
     assert(term >= before.term, () => `the term went back from ${before.term} to ${term}`);
     this.availability.onLeadershipChanged(isLeader);
-    if (isLeader) this.clusterClock.startLeading();
+    if (isLeader) this.clusterClock.startLeading(this.outageMeter.isIdle);
+    if (isLeader) this.outages.startLeading();
     if (isLeader) this.pacing.update();
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
@@ -517,8 +525,11 @@ export class Replica implements RaftOutputHandler {
     const [first] = entries;
     if (first === undefined) return;
     this.clusterClock.truncateFrom(first.index);
+    this.outageMeter.truncateFrom(first.index, this.clusterClock.newestLoggedMs);
     for (const { index, kind, payload } of entries) {
-      if (kind === 'command') this.clusterClock.recordAppended(index, decodeEntryTimes(payload));
+      if (kind !== 'command') continue;
+      this.clusterClock.recordAppended(index, decodeEntryTimes(payload));
+      this.outageMeter.recordAppended(index, this.clusterClock.newestLoggedMs);
     }
   }
 
@@ -544,6 +555,7 @@ export class Replica implements RaftOutputHandler {
     this.quota.check();
     this.historyDropper.tick();
     this.expiryProposer.proposeIfDue();
+    this.outages.tick();
     this.writer.checkPins(this.freeSpace.mustReleaseHistory(this.sender.pinsHistory ? this.pacing.debtBytes : 0));
     this.writer.runMaintenance();
     this.pacing.tick();

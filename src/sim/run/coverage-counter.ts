@@ -31,6 +31,7 @@ const coveragePointByEvent: {
     isLeaderBusy ? 'reads taken from a faulty follower' : 'reads returned to the leader',
   writesHeldBack: ({ cause }) => (cause === 'gc' ? 'writes held for deletions' : 'writes held for followers'),
   applyBacklogFull: 'follower refused entries',
+  outageCounted: 'outage counted',
   watchFellBehind: 'watch fell behind',
   historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
 };
@@ -79,6 +80,7 @@ export class CoverageCounter {
       case 'etcdEndpoint':
       case 'spaceReport':
       case 'writeLimit':
+      case 'outage':
       case 'ping':
       case 'priority':
       case 'stateHash':

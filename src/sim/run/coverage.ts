@@ -275,6 +275,10 @@ const coverageGroups = {
       seedShareMin: commonSeedShareMin,
       description: 'a fenced write was rejected because its lock was lost',
     },
+    'outage counted': {
+      seedShareMin: 0,
+      description: 'TTL leases were aged by an outage that a majority had measured',
+    },
     'late write without a guard': {
       seedShareMin: commonSeedShareMin,
       description: 'a write without a fencing token succeeded after its lock was lost, which is allowed',

@@ -22,6 +22,8 @@ export class LeaseholderRunner {
   private latestRevision = 0;
   /** When the nodes converged. */
   private convergedAtUs: number | undefined;
+  /** The wall clocks of a majority have jumped, so they may have measured an outage that did not happen. */
+  private mayExpireTtlsEarly = false;
 
   /** `clients`: in the order of the plan. */
   constructor(world: World, { leaseholders = [], safetyMs }: Plan, clients: readonly StartedClient[]) {
@@ -50,7 +52,10 @@ export class LeaseholderRunner {
   /** Call after each event. */
   onEvent({ process }: ScheduledEvent): void {
     if (process === undefined || this.leaseholders.length === 0) return;
-    const revision = this.world.machines[process.ordinal - 1]?.node?.stateMachine?.revision ?? 0;
+    const node = this.world.machines[process.ordinal - 1]?.node;
+    const revision = node?.stateMachine?.revision ?? 0;
+    if (node?.raft?.role === 'leader')
+      this.mayExpireTtlsEarly ||= this.haveMostClocksJumped(node.raft.configuration.voters);
     while (this.latestRevision < revision)
       this.appliedUsByRevision.set(++this.latestRevision, this.world.scheduler.nowUs);
     for (const leaseholder of this.leaseholders) if (leaseholder.process === process) leaseholder.recordLeaseExpiry();
@@ -67,9 +72,18 @@ export class LeaseholderRunner {
         `${this.remainingLeaseCount} leases have not expired although they are no longer renewed`,
       );
     }
-    const holdings = this.leaseholders.flatMap((leaseholder) => leaseholder.tenures);
+    const holdings = this.leaseholders
+      .flatMap((leaseholder) => leaseholder.tenures)
+      .filter(({ isOnTtlLease }) => !isOnTtlLease || !this.mayExpireTtlsEarly);
     const late = checkLeases(holdings, facts, this.appliedUsByRevision, violations);
     for (let i = 0; i < late; i++) this.world.countCoverage('late write without a guard');
+  }
+
+  private haveMostClocksJumped(voters: readonly string[]): boolean {
+    const jumped = this.world.machines.filter(
+      ({ name, hasWallClockJumped }) => hasWallClockJumped && voters.includes(name),
+    );
+    return jumped.length > voters.length / 2;
   }
 
   /** The number of leases in the most advanced state machine. */

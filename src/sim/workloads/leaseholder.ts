@@ -24,6 +24,7 @@ export const leaseKeys = {
 export interface LockTenure {
   readonly name: string;
   readonly fencingToken: Revision;
+  readonly isOnTtlLease: boolean;
   /** When the holder believes its lease expires. Updated after each event of its process. */
   aliveUntilUs: number;
 }
@@ -82,8 +83,7 @@ export class Leaseholder {
     const { ttlMs } = this.plan;
     const sentAt = engine.readClocks();
     const id = engine.randomId();
-    // A TTL lease is stored differently, but must not expire early or late either, so a quarter of the leases are such.
-    const mark = id % 4 === 0 ? ({ holdsTtlKeys: true } as const) : {};
+    const mark = isTtlLeaseId(id) ? ({ holdsTtlKeys: true } as const) : {};
     this.write({ operation: { kind: 'grantLease', leaseId: id, ttlMs, ...mark } }, (response) => {
       if (KvorumError.is(response)) return this.runAfter(retryMs, () => this.grantLease());
       const calls = {
@@ -112,7 +112,12 @@ export class Leaseholder {
         else this.runAfter(retryMs, () => this.acquireLock(leaseId));
         return;
       }
-      const holding = { name: this.name, fencingToken: response.revision, aliveUntilUs: 0 };
+      const holding = {
+        name: this.name,
+        fencingToken: response.revision,
+        isOnTtlLease: isTtlLeaseId(leaseId),
+        aliveUntilUs: 0,
+      };
       this.currentTenure = holding;
       this.tenures.push(holding);
       this.context.countCoverage('lock taken');
@@ -175,4 +180,9 @@ export class Leaseholder {
   private runAfter(delayMs: number, callback: () => void): void {
     this.context.scheduler.schedule(delayMs * 1_000, 'workload', this.client.process, callback);
   }
+}
+
+/** A TTL lease counts outages and is not renewed, but must not expire early either, so a quarter of the leases are such. */
+function isTtlLeaseId(id: LeaseId): boolean {
+  return id % 4 === 0;
 }

@@ -23,7 +23,7 @@ import { faultFreePlan } from './plan.js';
 import { hasSettled } from './readiness.js';
 import { formatRepeatOptions, printIfProcessFails } from './repeat-options.js';
 import { disposedError, PendingCalls, VirtualTime } from './time.js';
-import { ageTtlLeases, hasExpiredDueLeases, type TtlAgingContext } from './ttl-aging.js';
+import { ageTtlLeases, hasExpiredDueLeases, hasTtlLeases, type TtlAgingContext } from './ttl-aging.js';
 import { firstClientOrdinal, World } from '../../sim/run/world.js';
 import { defineInspectFields } from '../../client/calls/printable.js';
 
@@ -418,6 +418,8 @@ export class TestCluster implements AsyncDisposable {
       if (expireTtls) await ageTtlLeases(this.#ttlAgingContext(), jumpMs);
       this.#membership.jumpWallClocks(jumpMs);
       this.#clocks.skip(jumpMs);
+      // After a restart, the nodes would otherwise take the jump for an outage since their last entry.
+      if (hasTtlLeases(this.#findLeader())) await ageTtlLeases(this.#ttlAgingContext(), 0);
       if (expireTtls) await this.#waitFor(() => hasExpiredDueLeases(this.#findLeader()), {});
       await this.#time.wait(this.#deadlineUs(this.#settleAroundSkipMs));
     });

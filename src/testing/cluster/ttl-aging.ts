@@ -33,6 +33,10 @@ export function hasExpiredDueLeases(leader: Machine | undefined): boolean {
   return state !== undefined && (state.nextLeaseDeadlineMs(state.clusterTimeMs) ?? Infinity) > state.clusterTimeMs;
 }
 
+export function hasTtlLeases(leader: Machine | undefined): boolean {
+  return (leader?.node?.stateMachine?.leaseCount('ttl') ?? 0) > 0;
+}
+
 function propose(context: TtlAgingContext, byMs: number): ProposedEntry | undefined {
   const node = context.findLeader()?.node;
   const term = node?.raft?.currentTerm;

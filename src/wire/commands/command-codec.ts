@@ -121,6 +121,24 @@ const leaderCodecs: {
     check: (bytes, at) => checkUint(bytes, at, 'byMs'),
     read: (bytes, at) => ({ kind: 'ageTtlLeases', byMs: readUint(bytes, at) }),
   },
+  // u64 byMs, u64 throughMs
+  countOutage: {
+    number: 22,
+    sizeBytes: 2 * uintBytes,
+    write: (into, { byMs, throughMs }) => {
+      writeUint(into, 1, byMs);
+      writeUint(into, 1 + uintBytes, throughMs);
+    },
+    check: (bytes, at) => {
+      checkUint(bytes, at, 'byMs');
+      checkUint(bytes, at + uintBytes, 'throughMs');
+    },
+    read: (bytes, at) => ({
+      kind: 'countOutage',
+      byMs: readUint(bytes, at),
+      throughMs: readUint(bytes, at + uintBytes),
+    }),
+  },
   login: {
     number: 20,
     sizeBytes: (command) => encodeLogin(command).length,

@@ -196,6 +196,22 @@ const writeLimitFrame = defineFrame(54, 'writeLimit', {
 export type WriteLimitFrame = FrameValue<typeof writeLimitFrame>;
 
 /**
+ * An outage that a voter has measured (server/replica/outages/meter.ts). It sends this to its leader once per heartbeat,
+ * from format level 14.
+ */
+const outageFrame = defineFrame(55, 'outage', {
+  /** The cluster time of the last entry that the sender received before the outage. */
+  clusterTimeMs: count,
+  /** How long ago it received that entry, by its own clock. */
+  ageMs: count,
+  /** Leases that were granted after this cluster time may be newer than the outage. */
+  throughMs: count,
+  /** No entry up to this index has counted the outage. */
+  appliedIndex: count,
+});
+export type OutageFrame = FrameValue<typeof outageFrame>;
+
+/**
  * Measures the round trip between two members (server/peers/round-trip-meter.ts). The receiver of a request sends it
  * back as a response.
  */
@@ -248,6 +264,7 @@ export type PeerFrame =
   | ConditionFrame
   | SpaceReport
   | WriteLimitFrame
+  | OutageFrame
   | PingFrame
   | PriorityFrame
   | StoreProbeFrame
@@ -268,6 +285,7 @@ export const peerFrames = {
   condition: conditionFrame,
   spaceReport: spaceReportFrame,
   writeLimit: writeLimitFrame,
+  outage: outageFrame,
   ping: pingFrame,
   priority: priorityFrame,
   storeProbe: storeProbeFrame,

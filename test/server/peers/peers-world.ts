@@ -137,6 +137,7 @@ export class Bench {
       onPriority: nothing,
       onSpaceReport: nothing,
       onWriteLimit: nothing,
+      onOutage: nothing,
       scheduleFlush: nothing,
     });
   }

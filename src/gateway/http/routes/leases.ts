@@ -168,7 +168,7 @@ export const leaseRoutes: readonly Route[] = [
       // A renewal waits for no read. A node that has not applied the grant yet reports the time that remains.
       const ttlMs = backend.findLeaseTtlMs(id) ?? leases?.[0]?.remainingMs;
       if (renewed > 0) return jsonReply({ id, ttlMs }, revision);
-      const message = `lease ${id} not found (expired, revoked, never granted, owned by another user, or with keys that this user may not write)`;
+      const message = `lease ${id} not found (expired, revoked, never granted, owned by another user, or with keys that this user may not write), or it is a TTL lease, which cannot be renewed: change the key's TTL instead`;
       throw new KvorumError('LEASE_NOT_FOUND', message);
     },
   }),

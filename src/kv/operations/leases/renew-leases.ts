@@ -15,11 +15,11 @@ export const renewLeases: OperationRule<RenewLeasesOperation> = {
 
   apply({ txn, tables, formatSupport }, { clusterTimeMs, principal, formatLevel }, { leaseIds }) {
     const hasPages = formatSupport.commandLevels.deadlinePages <= formatLevel;
-    const checksKeys = formatSupport.commandLevels.renewalRights <= formatLevel;
     let renewed = 0;
     for (const id of leaseIds) {
       const lease = tables.leases.get(id);
-      if (lease === undefined || !mayRenew(tables, lease, principal, checksKeys)) continue;
+      if (lease === undefined || !mayRenew(tables, lease, principal, formatSupport.commandLevels, formatLevel))
+        continue;
       tables.leases.renew(id, clusterTimeMs, hasPages);
       renewed++;
     }

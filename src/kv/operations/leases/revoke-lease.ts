@@ -24,6 +24,9 @@ export const revokeLease: OperationRule<RevokeLeaseOperation> = {
     // A large lease is deleted over several calls of this function. Only the first checks the permission.
     if (context.prefetch === undefined && !mayRevoke(tables, lease, context, checksTtlKeys))
       return txn.buildResult('DENIED', 0);
+    // A caller sees the id of a TTL lease on one key, and cannot know which other keys share it.
+    const protectsTtlKeys = formatSupport.commandLevels.sharedTtlLeases <= context.formatLevel;
+    if (protectsTtlKeys && lease.holdsTtlKeys && lease.keys.size > 0) return txn.buildResult('INVALID_ARGUMENT', 0);
     context.prefetch ??= new LeaseDeletion([lease]);
     assert(context.prefetch instanceof LeaseDeletion, 'another command is in progress');
     return context.prefetch.advance(scope) ? txn.buildResult('OK', txn.writeCount) : undefined;

@@ -134,6 +134,13 @@ function forgedFrames({ from, to, term, firstFrameIndex }: ForgedIdentity): read
       message: fakeProof,
     },
     spaceReport: { kind: 'spaceReport', neededBytes: 1, wantedBytes: 1, compactedRevision: 0, isSettled: true },
+    outage: {
+      kind: 'outage',
+      clusterTimeMs: 1_000_000,
+      ageMs: 1_000_000,
+      throughMs: 1_000_000,
+      appliedIndex: 1_000_000,
+    },
     writeLimit: { kind: 'writeLimit', historyBytesPerSecond: 1, logBytesPerSecond: 1 },
     ping: { kind: 'ping', pingId: 1, isResponse: false },
     etcdEndpoint: { kind: 'etcdEndpoint', isEnabled: true, address: 'forged:2379' },

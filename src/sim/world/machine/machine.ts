@@ -114,6 +114,7 @@ export class Machine {
   /** The machine's addresses, newest first. */
   private readonly addresses: string[];
   private wallOffsetMs: number;
+  hasWallClockJumped = false;
   private formatSupport: FormatSupport;
   private startEvent: ScheduledEvent | undefined;
   /**
@@ -506,6 +507,7 @@ export class Machine {
   }
 
   jumpWallClock(byMs: number): void {
+    this.hasWallClockJumped = true;
     this.wallOffsetMs += byMs;
     if (this.process !== undefined) this.process.wallOffsetMs = this.wallOffsetMs;
   }
