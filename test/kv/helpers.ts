@@ -72,11 +72,11 @@ export function machineOf(
   return new StateMachine(store, software, kinds, cacheBytesMax);
 }
 
-/** Puts every command at level 1, so that tests need no upgrade. */
+/** Puts every command at level 1, so that tests need no upgrade. TTL leases can be renewed and revoked, as in old logs. */
 const levelOne = Object.fromEntries(Object.keys(commandLevels).map((kind) => [kind, 1]));
 export const plainSoftware: FormatSupport = {
   ...currentFormatSupport,
-  commandLevels: levelOne as typeof commandLevels,
+  commandLevels: { ...(levelOne as typeof commandLevels), sharedTtlLeases: commandLevels.sharedTtlLeases },
 };
 
 /** Loads a state machine from a store that responds immediately. */

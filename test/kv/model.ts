@@ -205,7 +205,6 @@ export class KvModel {
       for (const id of operation.leaseIds) {
         const lease = this.leases.get(id);
         if (lease === undefined || isDenied(lease, principal) || !this.mayWriteKeys(id, principal)) continue;
-        if (lease.holdsTtlKeys && lease.ttlMs < kvLimits.leaseTtlMsMax) continue;
         this.leases.set(id, { ...lease, deadlineMs: this.clusterTimeMs + lease.ttlMs });
         count++;
       }
@@ -216,8 +215,6 @@ export class KvModel {
       if (lease === undefined) return this.result('LEASE_NOT_FOUND');
       if (isDenied(lease, principal)) return this.result('DENIED');
       if (lease.holdsTtlKeys && !this.mayWriteKeys(operation.leaseId, principal)) return this.result('DENIED');
-      const hasKeys = now.values().some(({ leaseId }) => leaseId === operation.leaseId);
-      if (lease.holdsTtlKeys && hasKeys) return this.result('INVALID_ARGUMENT');
       return this.endLeases([operation.leaseId]);
     }
     const current = now.get(operation.key);
