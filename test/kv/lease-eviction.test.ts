@@ -55,7 +55,7 @@ test('grants and revocations at the limits match the model, also after a snapsho
   );
   const step = fc.tuple(fc.constantFrom('ada', 'bob'), action, fc.constantFrom(0, 100), fc.nat(15));
   const property = fc.property(fc.array(step, { minLength: 80 }), (steps) => {
-    const bench = benchWithUsers(3);
+    const bench = benchWithUsers(3, 12);
     const model = new KvModel();
     for (const name of ['ada', 'bob']) model.users.set(principalNamed(name), { leasesMax: 3, writablePrefix: 'w/' });
     for (const [user, next, stepMs, choice] of steps) {
