@@ -355,16 +355,17 @@ export interface History {
    * Restores the keys that a revision changed to their earlier values, atomically and exactly once. A
    * `prefix`, or `start` and `end`, limits it to those keys; with access control it needs read on that range.
    *
-   * A key whose TTL is still running gets its time left. Any other key that had a lease or a TTL becomes permanent,
-   * unless you pass `skipLeased`.
+   * A key whose TTL is still running gets its time left, and an overwritten key returns to its lease. A deleted key that
+   * had a lease, or a TTL that has ended, stays absent and is listed in `skipped`.
    *
-   * Fails with CONFLICT, changing nothing, if one of the keys has been written since (`details` lists them);
+   * It restores all or nothing. Fails with CONFLICT if one of the keys has been written since (`details` lists them), or
+   * if the lease or TTL of an overwritten key has ended; with TOO_LARGE if the revision is one part of a large `delete`;
    * with COMPACTED if the earlier values have been compacted; and as `txn` does.
    *
    * @example
    * ```ts
    * const { revision } = await kv.delete({ prefix: 'users/' });
-   * await kv.undo(revision, { skipLeased: true });
+   * await kv.undo(revision);
    * ```
    */
   undo(revision: Revision, options?: UndoOptions): Promise<UndoResult>;
@@ -373,7 +374,8 @@ export interface History {
    * Returns the store's revision at a given time, or 0 if nothing had been written yet. It is accurate to a
    * second, by the clocks of the cluster's leaders.
    *
-   * Fails with COMPACTED if that time has been compacted, and as `get` does.
+   * Fails with COMPACTED if that time has been compacted; with INVALID_ARGUMENT if it is more than ten seconds ahead of
+   * the cluster's clock; and as `get` does.
    *
    * @example
    * ```ts

@@ -401,11 +401,6 @@ export interface DiffOptions extends CallOptions, RangeSelection {}
 /** Options of `undo`. Without a range, it undoes the whole revision. */
 export interface UndoOptions extends WriteOptions, RangeSelection {
   /**
-   * Leave a key absent if its earlier version had a lease, or a TTL that has run out, instead of making it permanent. If
-   * the revision overwrote such a key, it is deleted. Default false.
-   */
-  readonly skipLeased?: boolean | undefined;
-  /**
    * Restore records of a collection that has a built index, and mark its indexes as not built, so that their queries fail
    * until `reindex`. Default false: such an undo fails with INVALID_ARGUMENT.
    */
@@ -627,7 +622,6 @@ export const optionNames = {
   undo: fieldNames<UndoOptions>({
     ...rangeSelectionNames,
     ...writeOptionNames,
-    skipLeased: true,
     invalidateIndexes: true,
   }),
   watch: fieldNames<WatchOptions>({

@@ -4,7 +4,7 @@
 import type { ByteString } from '../base/bytes.js';
 import { nextKey } from '../client/keys/key-order.js';
 import { KvorumError } from '../client/index.js';
-import { kvLimits, type Compare, type Revision, type TransactionStep } from '../kv/commands.js';
+import type { Compare, Revision, TransactionStep } from '../kv/commands.js';
 import { growthBytesOf, type Decision, type PlannedKey, type RevertRules } from './decision.js';
 import type { PlanStorage } from './plan-file.js';
 import { concurrentKeysMax, type RevertStore } from './store.js';
@@ -118,15 +118,33 @@ async function commitWhatFits(
   since: Revision,
 ): Promise<readonly Decision[] | undefined> {
   try {
-    return (await commit(run, decisions, since)) ? decisions : undefined;
+    return await commitAll(run, decisions, since);
   } catch (error) {
     if (!KvorumError.is(error, 'NO_SPACE')) throw error;
     // If the restores can never fit, the deletes must wait too, or a moved record would be missing from both places.
     run.mayDefer ??= await doesRestFit(run, decisions);
     if (!run.mayDefer) throw error;
     const shrinking = decisions.filter((decision) => growthBytesOf(decision) <= 0);
-    return (await commit(run, shrinking, since)) ? shrinking : undefined;
+    return commitAll(run, shrinking, since);
   }
+}
+
+/** A key that returns to its lease is written alone, so that a refusal of that lease keeps only this key. */
+async function commitAll(run: Run, decisions: readonly Decision[], since: Revision): Promise<Decision[] | undefined> {
+  const attaches = ({ write }: Decision): boolean => typeof write === 'object' && write.leaseId !== undefined;
+  const others = decisions.filter((decision) => !attaches(decision));
+  const carriedOut: Decision[] = [];
+  for (const decision of decisions) {
+    try {
+      if (attaches(decision) && !(await commit(run, [decision], since))) return undefined;
+      carriedOut.push(decision);
+    } catch (error) {
+      const hasEnded = KvorumError.is(error, 'LEASE_NOT_FOUND');
+      if (!hasEnded && !KvorumError.is(error, 'DENIED')) throw error;
+      carriedOut.push({ planned: decision.planned, outcome: hasEnded ? 'ttlEnded' : 'leased' });
+    }
+  }
+  return (await commit(run, others, since)) ? carriedOut : undefined;
 }
 
 /** Whether the data will be within the store quota once `current` and the batches after it have been written. */
@@ -179,7 +197,7 @@ async function commit({ store, writes }: Run, decisions: readonly Decision[], si
     if (state.exists) compare.push({ kind: 'modRevision', of: key, relation: '=', number: state.revision });
     else compare.push({ kind: 'unchanged', of: { start: key, end: nextKey(key) }, since });
     if (write === 'delete') success.push({ kind: 'delete', key });
-    else success.push({ kind: 'put', key, value: write.value, ...expiryOf(write.ttlMs) });
+    else success.push({ kind: 'put', key, ...write });
   }
   if (success.length === 0) return true;
   try {
@@ -191,10 +209,4 @@ async function commit({ store, writes }: Run, decisions: readonly Decision[], si
     if (KvorumError.is(error) && error.outcome === 'unknown') writes.hasUnknownOutcome = true;
     throw error;
   }
-}
-
-/** The key gets a new lease, because the old one may belong to another user. */
-function expiryOf(ttlMs: number | undefined): { readonly ttlMs?: number } {
-  if (ttlMs === undefined) return {};
-  return { ttlMs: Math.max(kvLimits.leaseTtlMsMin, Math.min(kvLimits.leaseTtlMsMax, ttlMs)) };
 }

@@ -1,5 +1,5 @@
-// Holds the plan of a revert or an untrim on disk, with the values that it restores. Once the plan is complete, the
-// command needs no history.
+// Holds the plan of a revert or an untrim, with the values that it restores: in memory, and in a temporary file once it is
+// large. When the plan is complete, the command needs no history.
 
 import { randomUUID } from 'node:crypto';
 import { open, unlink, type FileHandle } from 'node:fs/promises';
@@ -15,49 +15,56 @@ export interface PlanStorage<Item> {
 }
 
 const lengthBytes = 4;
+const defaultMemoryBytesMax = 32 * 1_048_576;
 
-/** A sequence of blocks, each preceded by its length. */
+/** A sequence of blocks. Each block in the file is preceded by its length. */
 export class PlanFile<Item> implements PlanStorage<Item> {
-  readonly #file: FileHandle;
-  #sizeBytes = 0;
+  readonly #firstBlocks: Buffer[] = [];
+  #memoryBytesLeft: number;
+  #file: FileHandle | undefined;
+  #fileBytes = 0;
 
-  private constructor(file: FileHandle) {
-    this.#file = file;
-  }
-
-  /** The file loses its name at once, so that no values remain on the disk even after `kill -9`. */
-  static async create<Item>(): Promise<PlanFile<Item>> {
-    const path = join(tmpdir(), `kvorum-revert-${randomUUID()}`);
-    const file = await open(path, 'ax+', 0o600).catch(throwDiskError);
-    await unlink(path).catch(throwDiskError);
-    return new PlanFile(file);
+  constructor(memoryBytesMax = defaultMemoryBytesMax) {
+    this.#memoryBytesLeft = memoryBytesMax;
   }
 
   async append(items: readonly Item[]): Promise<void> {
     const block = serialize(items);
+    this.#memoryBytesLeft -= block.length;
+    if (this.#memoryBytesLeft >= 0) return void this.#firstBlocks.push(block);
     const length = Buffer.alloc(lengthBytes);
     length.writeUInt32BE(block.length);
+    this.#file ??= await openUnnamedFile().catch(throwDiskError);
     await this.#file.appendFile(Buffer.concat([length, block])).catch(throwDiskError);
-    this.#sizeBytes += lengthBytes + block.length;
+    this.#fileBytes += lengthBytes + block.length;
   }
 
   async *read(): AsyncGenerator<Item, void> {
-    for (let position = 0; position < this.#sizeBytes;) {
-      const blockBytes = (await this.#readBytes(position, lengthBytes)).readUInt32BE();
-      yield* deserialize(await this.#readBytes(position + lengthBytes, blockBytes)) as Item[];
+    for (const block of this.#firstBlocks) yield* deserialize(block) as Item[];
+    for (let position = 0; this.#file !== undefined && position < this.#fileBytes;) {
+      const blockBytes = (await readBytes(this.#file, position, lengthBytes)).readUInt32BE();
+      yield* deserialize(await readBytes(this.#file, position + lengthBytes, blockBytes)) as Item[];
       position += lengthBytes + blockBytes;
     }
   }
 
-  close(): Promise<void> {
-    return this.#file.close();
+  async close(): Promise<void> {
+    await this.#file?.close();
   }
+}
 
-  async #readBytes(position: number, length: number): Promise<Buffer> {
-    const { buffer, bytesRead } = await this.#file.read(Buffer.alloc(length), 0, length, position);
-    if (bytesRead < length) throw new KvorumError('DISK', `the temporary plan in ${tmpdir()} is incomplete`);
-    return buffer;
-  }
+/** The file loses its name at once, so that no values remain on the disk even after `kill -9`. */
+async function openUnnamedFile(): Promise<FileHandle> {
+  const path = join(tmpdir(), `kvorum-revert-${randomUUID()}`);
+  const file = await open(path, 'ax+', 0o600);
+  await unlink(path);
+  return file;
+}
+
+async function readBytes(file: FileHandle, position: number, length: number): Promise<Buffer> {
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, position);
+  if (bytesRead < length) throw new KvorumError('DISK', `the temporary plan in ${tmpdir()} is incomplete`);
+  return buffer;
 }
 
 function throwDiskError(cause: Error): never {

@@ -26,10 +26,8 @@ export interface KeyDifference {
   readonly records: readonly KeyRecord[];
 }
 
-/** A key that the period changed, and then brought back to its old version at this revision. */
-export interface ChangedBack {
-  readonly changedBackAt: Revision;
-}
+/** A key that the period changed, and then brought back to its old version. */
+export type ChangedBack = 'changedBack';
 
 /** Returns disjoint spans in key order, which cover the prefixes except for `kvorum/`. */
 export function spansOfPrefixes(prefixes: readonly ByteString[]): KeySpan[] {
@@ -123,11 +121,12 @@ async function readDifference(
   const after = existedAtEnd ? (await store.calls.get(key, to)).record : undefined;
   if (before && after && before.leaseId === after.leaseId && isSameBytes(before.value, after.value)) {
     const isRewritten = before.createRevision === after.createRevision && after.version === before.version + 1;
-    return isRewritten ? undefined : { changedBackAt: after.modRevision };
+    return isRewritten ? undefined : 'changedBack';
   }
   const old = before && { value: before.value, leaseId: before.leaseId };
   const gainedLease = old !== undefined && after !== undefined && after.leaseId !== 0 && after.leaseId !== old.leaseId;
-  const change = { key, old, existedAtEnd, gainedLease };
+  const wasOverwritten = before !== undefined && before.createRevision === after?.createRevision;
+  const change = { key, old, existedAtEnd, gainedLease, wasOverwritten };
   return {
     planned: { ...change, state: await store.readState(change, planRevision) },
     records: [before, after].filter((record) => record !== undefined),

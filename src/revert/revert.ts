@@ -4,7 +4,7 @@ import { fromByteString, type ByteString } from '../base/bytes.js';
 import { indexedPrefixesMethod, type IndexedPrefixes } from '../client/history/indexed-prefixes.js';
 import type { KitResource } from '../kit/overview/discovery.js';
 import { KeyOwners } from '../kit/overview/key-owner.js';
-import type { KeySpan, LeaseId, Revision } from '../kv/commands.js';
+import type { KeySpan, Revision } from '../kv/commands.js';
 import type { Decision, Outcome, Period, PlannedKey, RevertRules } from './decision.js';
 import type { PlanStorage } from './plan-file.js';
 import { findDifferences } from './plan.js';
@@ -24,40 +24,35 @@ export function groupOf({ outcome, mayHaveExpired }: Decision): Group {
 export class Tally {
   readonly counts: Record<Outcome, number> = { ...zeroCounts };
   readonly examples = new Map<Group, ByteString[]>();
-  /** The keys that may have expired, by whether they are restored. */
-  readonly expired = { missing: 0, restored: 0 };
-  /** The keys that something else has already reverted, and the first revision that did so. */
-  readonly revertedEarlier = { count: 0, firstRevision: Infinity };
-  /** The leases of the TTLs that are restored. The cluster's limit on leases bounds them. */
-  readonly restoredLeases = new Set<LeaseId>();
+  /** The `changedLater` keys that may have expired. */
+  expired = 0;
+  /** The keys that something else has already reverted. */
+  revertedEarlier = 0;
   /** The collections with a built index in which a plan restores records. */
   readonly indexedPrefixes: IndexedPrefixes = new Map();
   total = 0;
 
   add(decision: Decision): void {
-    const { outcome, planned, mayHaveExpired } = decision;
+    const { outcome, planned } = decision;
     this.total++;
     this.counts[outcome]++;
-    if (mayHaveExpired === true) this.expired[outcome === 'restore' ? 'restored' : 'missing']++;
-    const leaseId = planned.old?.leaseId ?? 0;
-    if (outcome === 'restore' && leaseId !== 0) this.restoredLeases.add(leaseId);
+    if (groupOf(decision) === 'expired') this.expired++;
     const examples = this.examples.get(groupOf(decision)) ?? [];
     if (examples.length < examplesMax) this.examples.set(groupOf(decision), [...examples, planned.key]);
   }
 
-  addRevertedEarlier(revision: Revision): void {
-    this.revertedEarlier.count++;
-    this.revertedEarlier.firstRevision = Math.min(this.revertedEarlier.firstRevision, revision);
+  get hasWrites(): boolean {
+    return this.counts.restore + this.counts.delete > 0;
   }
 
-  /** Whether any key is restored or ends up absent. */
-  get hasWrites(): boolean {
-    return this.counts.restore + this.counts.delete + this.counts.notRestored > 0;
+  /** The keys that do not get their old state. */
+  get keptCount(): number {
+    return this.total - this.counts.restore - this.counts.delete - this.counts.done;
   }
 
   countOf(group: Group): number {
-    if (group === 'expired') return this.expired.missing;
-    return this.counts[group] - (group === 'changedLater' ? this.expired.missing : 0);
+    if (group === 'expired') return this.expired;
+    return this.counts[group] - (group === 'changedLater' ? this.expired : 0);
   }
 }
 
@@ -79,21 +74,16 @@ export async function prepareRevert(store: RevertStore, options: PrepareOptions)
   const owners = new KeyOwners(store.client, [period.from, period.to, planRevision]);
   const resourceByPrefix = new Map<string, KitResource>();
   for await (const found of findDifferences(store, spans, period, planRevision)) {
-    for (const one of found) if ('changedBackAt' in one) tally.addRevertedEarlier(one.changedBackAt);
-    const differences = found.filter((one) => 'planned' in one);
+    for (const one of found) if (one === 'changedBack') tally.revertedEarlier++;
+    const differences = found.filter((one) => one !== 'changedBack');
     const keys = differences.map(({ planned }) => planned);
     const decisions = await store.decideAll(keys, { ...options, to: period.to });
     const restored = decisions.filter(({ outcome }) => outcome === 'restore').map(({ planned }) => planned.key);
     for (const indexed of await store.client[indexedPrefixesMethod](restored, { signal: store.signal }))
       tally.indexedPrefixes.set(...indexed);
     for (const decision of decisions) {
-      const {
-        outcome,
-        planned: { state },
-      } = decision;
       tally.add(decision);
-      const isInTargetState = outcome === 'done' || (outcome === 'notRestored' && !state.exists);
-      if (isInTargetState && state.revision > period.to) tally.addRevertedEarlier(state.revision);
+      if (decision.outcome === 'done' && decision.planned.state.revision > period.to) tally.revertedEarlier++;
     }
     await storage?.append(keys);
     const entries = differences

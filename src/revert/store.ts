@@ -1,15 +1,15 @@
 // The requests that planning and applying a revert share.
 
 import type { ByteString } from '../base/bytes.js';
-import { historyCalls, type HistoryCalls } from '../client/history/history.js';
+import { historyCalls, listChanges, type HistoryCalls } from '../client/history/history.js';
 import { KvorumError, type KvorumClient } from '../client/index.js';
 import type { ChangeRecord, KeySpan, LeaseId, Revision } from '../kv/commands.js';
-import { subRevisionMax } from '../wire/limits.js';
 import {
   decide,
   toKeyState,
   type Decision,
   type KeyState,
+  type LeaseState,
   type Period,
   type PlannedKey,
   type RevertRules,
@@ -52,25 +52,36 @@ export class RevertStore {
   }
 
   /** Yields the changes of a period that is not empty, oldest first. */
-  async *listChanges(span: KeySpan, { from, to }: Period): AsyncGenerator<ChangeRecord, void> {
-    let after: { revision: Revision; subRevision: number } = { revision: from, subRevision: subRevisionMax };
-    for (;;) {
-      const { changes, more } = await this.calls.changes(span, after, to);
-      yield* changes;
-      const newest = changes.at(-1);
-      if (!more || newest === undefined) return;
-      after = { revision: newest.modRevision, subRevision: newest.sub };
-    }
+  listChanges(span: KeySpan, { from, to }: Period): AsyncGenerator<ChangeRecord, void> {
+    return listChanges(() => this.calls, span, from, to);
   }
 
-  /** Reads the time that the keys' TTLs have left now, and decides on each key. */
+  /** Reads the state that the keys' leases have now, and decides on each key. */
   async decideAll(keys: readonly PlannedKey[], rules: RevertRules): Promise<Decision[]> {
     const keyByLease = new Map<LeaseId, ByteString>();
     for (const { key, old, state } of keys) keyByLease.set(old?.leaseId ?? 0, key).set(state.leaseId, key);
     keyByLease.delete(0);
-    const leases = await this.calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
-    const remainingMsByLease = new Map(leases.map(({ leaseId, remainingMs }) => [leaseId, remainingMs]));
-    return keys.map((planned) => decide(planned, rules, remainingMsByLease));
+    const ttls = await this.calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
+    const leases = new Map<LeaseId, LeaseState>(ttls.map((ttl) => [ttl.leaseId, { ttlRemainingMs: ttl.remainingMs }]));
+    const oldIds = new Set(keys.map(({ old, state }) => (state.exists ? (old?.leaseId ?? 0) : 0)));
+    const readOrdinary = async (leaseId: LeaseId): Promise<void> => {
+      const state = await this.#readOrdinaryLease(leaseId);
+      if (state !== undefined) leases.set(leaseId, state);
+    };
+    await Promise.all([...oldIds].filter((id) => id !== 0 && !leases.has(id)).map(readOrdinary));
+    return keys.map((planned) => decide(planned, rules, leases));
+  }
+
+  /** Returns `undefined` if the lease has ended. Root sees other users' leases, so an attach can still be refused. */
+  async #readOrdinaryLease(leaseId: LeaseId): Promise<LeaseState | undefined> {
+    try {
+      await this.calls.checkLease(leaseId);
+      return 'attachable';
+    } catch (error) {
+      if (KvorumError.is(error, 'DENIED')) return 'foreign';
+      if (KvorumError.is(error, 'LEASE_NOT_FOUND')) return undefined;
+      throw error;
+    }
   }
 
   /** The bytes left below the store quota, which may be negative. It is `undefined` if deletes cannot make room. */

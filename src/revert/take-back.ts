@@ -1,4 +1,4 @@
-// Finds the period that takes a revert back, and counts the writes of other clients that it would take back too.
+// Finds the period that takes a revert back, and counts the writes of other clients in it, which rule it out.
 
 import type { KeySpan, Revision } from '../kv/commands.js';
 import type { RevertWrites } from './apply.js';

@@ -1,4 +1,4 @@
-// Finds the changes that may lie on either side of a time. The cluster stamps one write per second, and `revisionAt`
+// Finds the revision at which a period begins, so that it includes every change that may follow a given time. The cluster stamps one write per second, and `revisionAt`
 // counts the writes that follow a stamp as made at that instant (`kv/tables/revision-times.ts`).
 
 import type { ByteString } from '../base/bytes.js';
@@ -7,7 +7,7 @@ import type { KeySpan, Revision } from '../kv/commands.js';
 import { downsamplingResolution, revisionTimeIntervalMs, revisionTimesMax } from '../kv/tables/revision-times.js';
 import { ignoreCompacted, type RevertStore } from './store.js';
 
-export interface TimeBound {
+export interface PeriodStart {
   readonly timeMs: number;
   /** The result of `revisionAt(timeMs)`. */
   readonly revision: Revision;
@@ -15,21 +15,18 @@ export interface TimeBound {
   readonly deletesOnly?: boolean;
 }
 
-/**
- * If the bound's revision includes changes to the spans that may have been made after its
- * time, the result is the revision just before the first of them.
- */
-export async function findRevisionBeforeDoubt(
+/** Returns the revision before the first change to the spans that may have been made after the time. */
+export async function findStartRevision(
   store: RevertStore,
   spans: readonly KeySpan[],
-  { timeMs, revision, deletesOnly = false }: TimeBound,
+  { timeMs, revision, deletesOnly = false }: PeriodStart,
   nowMs: number,
-): Promise<Revision | undefined> {
+): Promise<Revision> {
   const certain =
     (await findCertainRevision(store, timeMs, revision, nowMs)) ??
     (await findOldestRevision(store, spans[0]?.start ?? '', revision));
-  if (certain >= revision) return undefined;
-  let first = Infinity;
+  if (certain >= revision) return revision;
+  let first = revision + 1;
   for (const span of spans) {
     for await (const { modRevision, deleted } of store.listChanges(span, { from: certain, to: revision })) {
       if (deletesOnly && !deleted) continue;
@@ -37,7 +34,7 @@ export async function findRevisionBeforeDoubt(
       break;
     }
   }
-  return first === Infinity ? undefined : first - 1;
+  return first - 1;
 }
 
 /** Returns a revision that was certainly written before `timeMs`, or `undefined` if that is compacted. */

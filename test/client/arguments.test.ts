@@ -146,7 +146,7 @@ const calls: { readonly [Name in Method]: Call<Name> } = {
     ],
     options: { ...ofSelection, ...ofCall },
   },
-  undo: { given: [[1, 'count']], options: { skipLeased: 'flag', ...ofWrite, ...ofSelection } },
+  undo: { given: [[1, 'count']], options: { ...ofWrite, ...ofSelection } },
   watch: {
     given: [],
     options: {

@@ -79,7 +79,7 @@ describe('diff and undo', () => {
     expect(await kv.diff(revision - 1, revision, { prefix: 'c' })).toHaveLength(1);
     expect(await kv.diff(revision)).toEqual([]);
     expect(await kv.diff(0)).toHaveLength(2);
-    expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 3, madePermanent: [], skipped: [] });
+    expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 3, skipped: [] });
     expect((await kv.range().all()).map((entry) => `${entry.keyText}=${entry.text()}`)).toEqual(['a=1', 'b=1']);
     // It was written over: by the undo.
     const refused = kv.undo(revision);
@@ -104,7 +104,11 @@ describe('revisionAt', () => {
     await cluster.advance(60_000);
     await kv.put('a', '2');
     expect(await kv.revisionAt(between)).toBe(1);
-    expect(await kv.revisionAt(date().getTime() + 60_000)).toBe(2);
+    expect(await kv.revisionAt(date().getTime() + 5_000)).toBe(2);
+    await expect(kv.revisionAt(date().getTime() + 60_000)).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      message: expect.stringContaining('in the future'),
+    });
     await kv.compact(2);
     await expect(kv.revisionAt(between)).rejects.toMatchObject({ code: 'COMPACTED' });
     await expect(kv.revisionAt(Number.NaN)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

@@ -71,7 +71,6 @@ test("an undo restores another user's keys with the time that their TTLs have le
     'c/deleted': 1,
     'c/overwritten': 3,
     'c/permanent': null,
-    'c/leased': null,
   });
 });
 
@@ -169,38 +168,51 @@ test.each([0, minuteMs])(
   },
 );
 
-test.each([false, true])('undo reports the keys that lose their lease, with skipLeased %s', async (skipLeased) => {
+test('undo gives each key its old lifetime, and lists the deleted keys that cannot have it', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   const lease = await kv.lease({ ttlMs });
   await kv.batch([
-    { put: 'claim', value: '', lease },
-    { put: 'códe', value: '', ttlMs: 1_000 },
-    { put: 'overwritten', value: '', lease },
-    { put: 'user', value: '' },
-    { put: 'voucher', value: '', ttlMs },
+    ...['claim', 'detached', 'updated'].map((put) => ({ put, value: 'old', lease })),
+    { put: 'códe', value: 'old', ttlMs: 1_000 },
+    { put: 'user', value: 'old' },
+    { put: 'voucher', value: 'old', ttlMs },
   ]);
-  const deletes = ['claim', 'códe', 'user', 'voucher'].map((key) => ({ delete: key }));
-  const { revision } = await kv.batch([...deletes, { put: 'overwritten', value: 'new' }]);
+  const { revision } = await kv.batch([
+    ...['claim', 'códe', 'user', 'voucher'].map((key) => ({ delete: key })),
+    { put: 'detached', value: 'new' },
+    { put: 'updated', value: 'new', lease },
+  ]);
   await cluster.advance(2_000);
-  const leased = ['claim', 'códe', 'overwritten'];
-  const [madePermanent, skipped] = skipLeased ? [[], leased] : [leased, []];
-  expect(await kv.undo(revision, { skipLeased })).toMatchObject({ madePermanent, skipped });
-  expect(await minutesLeft(kv)).toEqual({
-    user: null,
-    voucher: 2,
-    ...Object.fromEntries(madePermanent.map((key) => [key, null])),
-  });
+  expect(await kv.undo(revision)).toEqual({ revision: revision + 1, keys: 4, skipped: ['claim', 'códe'] });
+  expect(await minutesLeft(kv)).toMatchObject({ user: null, voucher: 2 });
+  const onLease = { value: Buffer.from('old'), leaseId: lease.id };
+  for (const entry of await kv.getMany(['detached', 'updated']))
+    expect({ value: Buffer.from(entry?.value ?? []), leaseId: entry?.leaseId }).toEqual(onLease);
+  expect(await kv.count()).toBe(4);
 });
 
-test('undo with skipLeased leaves a deleted key that its holder has created again', async () => {
+test.each(['TTL', 'lease'])('undo changes nothing if the %s of an overwritten key has ended', async (kind) => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  await kv.put('code', 'old', kind === 'TTL' ? { ttlMs: 1_000 } : { lease: await kv.grantLease({ ttlMs: 1_000 }) });
+  const { revision } = await kv.batch(['code', 'user'].map((put) => ({ put, value: 'new' })));
+  await cluster.advance(10_000);
+  await expect(kv.undo(revision)).rejects.toMatchObject({
+    code: 'CONFLICT',
+    message: expect.stringMatching(/has ended since, among code; nothing was changed; .* kvorum revert/),
+  });
+  expect((await kv.range().all()).map((entry) => entry.text())).toEqual(['new', 'new']);
+});
+
+test('undo leaves a deleted key that its holder has created again', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
   const lease = await kv.lease({ ttlMs });
   await kv.put('worker', 'old', { lease });
   const { revision } = await kv.delete('worker');
   await kv.put('worker', 'new', { lease });
-  expect(await kv.undo(revision, { skipLeased: true })).toMatchObject({ keys: 0, skipped: ['worker'] });
+  expect(await kv.undo(revision)).toMatchObject({ keys: 0, skipped: ['worker'] });
   expect((await kv.get('worker'))?.text()).toBe('new');
 });
 

@@ -227,18 +227,14 @@ test('a worker shows its owner, and history shows times', async () => {
   expect((await kvorum('history --times s1/state', 's1')).stdout).toMatch(/^\d+\t\d{4}-\S+Z\tx\n$/);
 });
 
-test('a user who may not read the events of a log can still set its retention', async () => {
+test('a user who may not read the events of a log can shorten its retention only with --yes', async () => {
   await log(clientOf('s15'), 's15/log/', { Noted: z.string() }).publish({ type: 'Noted', data: '' });
   const { access } = clientOf('admin');
   await access.putRole({ name: 'retention', grants: [{ prefix: 's15/log/about', read: true, write: true }] });
   await access.putUser({ name: 'operator', roles: ['retention'] });
   tokens.set('operator', (await access.createToken('operator')).token);
-  expect((await kvorum('log retention s15/log/ 90d --dry-run', 'operator')).code).toBe(7);
-  expect(await kvorum('log retention s15/log/ 90d', 'operator')).toMatchObject({
-    code: 0,
-    stdout: '90d\n',
-    stderr: expect.stringContaining('could not be counted'),
-  });
+  expect((await kvorum('log retention s15/log/ 90d', 'operator')).code).toBe(2);
+  expect(await kvorum('log retention s15/log/ 90d --yes', 'operator')).toMatchObject({ code: 0, stdout: '90d\n' });
 });
 
 test('a store that few large values have filled, which du counts as the quota does', async () => {

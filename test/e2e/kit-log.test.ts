@@ -6,7 +6,6 @@ import { z } from 'zod';
 import { Fatal, log, migrate, service, task } from '../../src/kit/index.js';
 import { until } from '../waiting.js';
 import { cleanUpAll, runCommand, startSingleNode, type TestCluster } from './processes.js';
-import { repeatIfSkipped } from './skipped-checks.js';
 import { runExamples } from './run-examples.js';
 
 let running: TestCluster;
@@ -79,14 +78,17 @@ test('kvorum log sets a retention, trims, and takes the trim back', async () => 
   const { client } = running;
   await client.batch([{ putStamped: 'aged/e/', value: '{"id":"old","type":"Said","timeMs":0}\n""' }]);
   await log(client, 'aged/', { Said: z.string() }).publish({ type: 'Said', data: 'new' });
-  expect(await linesOf('log retention aged/ 12m --dry-run')).toEqual([
-    'dry run: aged/ would keep its events for 12 minutes instead of forever; 1 published event and 0 finished streams are due for deletion now',
-  ]);
+  expect(await run('log retention aged/ 12m')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(
+      'aged/ would keep its events for 12 minutes instead of forever; 1 published event and 0 finished streams are due for deletion now; to delete them, run: kvorum log retention aged/ 12m --yes\n',
+    ),
+  });
   expect(await linesOf('log retention aged/')).toEqual(['forever']);
   const { revision } = await client.getWithRevision('aged/about');
-  const stated = expect.stringContaining('for 90 days instead of forever; 1 published event') as string;
-  const shorten = () => run('log retention aged/ forever').then(() => run('log retention aged/ 90d'));
-  expect(await repeatIfSkipped(shorten)).toMatchObject({ code: 0, stdout: '90d\n', stderr: stated });
+  expect(await run('log retention aged/ 36500d')).toMatchObject({ code: 0, stdout: '36500d\n' });
+  const stated = expect.stringContaining('for 90 days instead of for 36500 days') as string;
+  expect(await run('log retention aged/ 90d --yes')).toMatchObject({ code: 0, stdout: '90d\n', stderr: stated });
   expect(await jsonOf('log retention aged/')).toEqual([{ retentionMs: 90 * 86_400_000 }]);
   expect(await jsonOf('log trim aged/')).toEqual([{ remaining: 1 }]);
   expect(await run('log retention aged/ forever --json')).toMatchObject({ code: 0, stdout: '{"retentionMs":null}\n' });

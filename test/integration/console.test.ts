@@ -245,7 +245,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await kv.delete('voucher');
   });
 
-  test('warns that a restored key has lost its lease, and does not offer to delete the empty prefix', async () => {
+  test('restores a deleted key with its TTL, and does not offer to delete the empty prefix', async () => {
     await go('#/keys?directory=');
     await shows('No key selected');
     await kv.put('session', 'open', { ttlMs: 600_000 });
@@ -253,8 +253,10 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await go('#/keys?key=session&tab=History');
     await page.getByLabel('Allow changes').check();
     await click('Restore');
-    await shows('it will not expire', dialog());
-    await click('Cancel', dialog());
+    await click('Restore', dialog());
+    await shows('The version was restored.');
+    expect((await kv.getTtl('session'))?.remainingMs).toBeGreaterThan(0);
+    await kv.delete('session');
   });
 
   test('keeps markup, control characters and binary data as text or hex, and opens 1 MiB', async () => {
@@ -337,7 +339,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     expect(entries.map((entry) => entry.text())).toEqual(['Barbara', 'Grace', 'mine', 'Ada']);
   });
 
-  test('restores a running TTL, skips other leased keys by default, and labels TTL leases', async () => {
+  test('restores a running TTL, skips other leased keys, and labels TTL leases', async () => {
     const lease = await kv.lease({ ttlMs: 600_000 });
     await kv.put('shop/claim', '', { lease });
     const { revision } = await kv.put('shop/voucher', '', { ttlMs: 3_600_000 });
@@ -350,10 +352,12 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await confirm('Restore');
     expect(await kv.get('shop/claim')).toBeUndefined();
     expect((await kv.getTtl('shop/voucher'))?.remainingMs).toBeGreaterThan(0);
-    await page.getByLabel('Skip leased keys').uncheck();
     await click('Restore', page.getByRole('article', { name: 'shop/claim' }));
-    await confirm('Restore');
-    expect((await kv.get('shop/claim'))?.leaseId).toBe(0);
+    await shows('Nothing can be restored');
+    await go('#/keys?key=shop/claim&tab=History');
+    await click('Restore');
+    await shows('This version cannot be restored');
+    expect(await kv.get('shop/claim')).toBeUndefined();
     await kv.delete({ prefix: 'shop/' });
     await go('#/locks');
     await region('Keys with a TTL').getByRole('cell', { name: 'TTL lease' }).first().waitFor();

@@ -1,6 +1,6 @@
 // A retention that is set on an existing log, and the deletion of finished streams.
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { KvorumError } from '../../src/base/errors.js';
 import type { Kvorum } from '../../src/client/index.js';
 import { retryUntilResponse } from '../../src/kit/common/commit.js';
@@ -43,6 +43,24 @@ async function project(cluster: TestCluster, events: Events, name: string): Prom
   await cluster.waitFor(async () => (await follower.status()).lag === 0);
   return seen;
 }
+
+test.for([false, true])(
+  'a trim names few keys, so that it spares the write limit of its user (streams: %s)',
+  (hasStreams) =>
+    withNode(async (kv, cluster) => {
+      await briefly(cluster, async (events) => {
+        for (const stream of ['a', 'b']) {
+          await Promise.all(Array.from({ length: 200 }, (_, n) => events.publish(added(n))));
+          if (hasStreams) await events.append(stream, [added(0)], fresh);
+        }
+      });
+      await cluster.skip(2 * dayMs);
+      const sent = vi.spyOn(kv, 'txn');
+      await trimAll(kv, keys);
+      expect(await eventCount(kv)).toBe(hasStreams ? 2 : 0);
+      expect(JSON.stringify(sent.mock.calls).length).toBeLessThan(1_500);
+    }),
+);
 
 describe('a retention that is set later', () => {
   test('deletes old published events, and keeps the positions of streams', () =>

@@ -1,15 +1,15 @@
-// A model test of `kvorum revert`. It draws the keys, their TTLs, the times of the period, a quota and faults, reverts
+// A model test of `kvorum revert`. It draws the keys, their TTLs and leases, the times of the period, a quota and faults, reverts
 // beside other writers, and then takes the revert back.
 
 import { expect, test } from 'vitest';
 import { Prng } from '../../src/base/prng.js';
-import { KvorumError, type KvorumClient } from '../../src/client/index.js';
+import { KvorumError, type KvorumClient, type Step } from '../../src/client/index.js';
 import type { RevertWrites } from '../../src/revert/apply.js';
 import type { Period } from '../../src/revert/decision.js';
 import { spansOfPrefixes } from '../../src/revert/plan.js';
 import { RevertStore } from '../../src/revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js';
-import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
+import { findStartRevision } from '../../src/revert/time-bounds.js';
 import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { iterations } from '../iterations.js';
 import { setQuota } from '../server/resources/set-quota.js';
@@ -20,7 +20,7 @@ const [shortTtlMs, longTtlMs] = [8_000, 3_600_000];
 const keys = Array.from({ length: 900 }, (_, at) => `a/${at}`);
 const spans = spansOfPrefixes(['a/']);
 
-/** The start of each key's value, and whether it has a TTL. */
+/** The start of each key's value, and whether it expires. */
 type State = Record<string, string>;
 
 interface World {
@@ -60,34 +60,57 @@ async function noteTime({ cluster, random, kv }: World): Promise<{ timeMs: numbe
   return noted;
 }
 
-/** The revision of a time is exact, or else the warning names one that leaves out all changes after that time. */
-async function resolveTime(
+/** A period that begins at a time includes all changes after that time. */
+async function resolveStart(
   { cluster, kv }: World,
   { timeMs, exact }: { timeMs: number; exact: number },
 ): Promise<number> {
   const revision = await kv.revisionAt(timeMs);
-  const earlier = await findRevisionBeforeDoubt(new RevertStore(kv), spans, { timeMs, revision }, wallTimeOf(cluster));
-  if (earlier === undefined) expect(revision).toBe(exact);
-  else expect([earlier <= exact, exact <= revision]).toEqual([true, true]);
-  return earlier ?? revision;
+  const start = await findStartRevision(new RevertStore(kv), spans, { timeMs, revision }, wallTimeOf(cluster));
+  expect(start).toBeLessThanOrEqual(exact);
+  return start;
+}
+
+/** Returns the steps that overwrite or delete these keys. Only an overwritten key returns, and only to a live lease. */
+async function putLeasedKeys({ random, kv, model }: World): Promise<Step[]> {
+  const [live, ending] = [await kv.grantLease({ ttlMs: longTtlMs }), await kv.grantLease({ ttlMs: shortTtlMs })];
+  const [puts, mistakes]: [Step[], Step[]] = [[], []];
+  for (const key of keys.filter(() => random.chance(0.03)).map((one) => `${one}/leased`)) {
+    const [lease, isDeleted] = [random.pick([live, ending]), random.chance(0.3)];
+    puts.push({ put: key, value: 'old', lease });
+    mistakes.push(isDeleted ? { delete: key } : { put: key, value: 'bad' });
+    if (!isDeleted) model[key] = lease === live ? 'old with TTL' : 'bad';
+  }
+  await kv.batch(puts);
+  return mistakes;
 }
 
 /** With a quota, the mistake fills the store with keys that sort last, so the restores need the room of its deletes. */
 async function makeMistake(world: World, hasQuota: boolean): Promise<Period> {
   const { cluster, kv, model } = world;
+  const endingKeys: string[] = [];
   await scramble(world, 'old'.padEnd(hasQuota ? 4_000 : 0), (key, ttlMs) => {
-    if (ttlMs !== shortTtlMs) model[key] = ttlMs === undefined ? 'old' : 'old with TTL';
+    if (ttlMs === shortTtlMs) endingKeys.push(key);
+    else model[key] = ttlMs === undefined ? 'old' : 'old with TTL';
   });
+  const leasedMistakes = await putLeasedKeys(world);
+  // The period would otherwise include these writes.
+  await cluster.advance(1_100);
+  await kv.put('other', '');
   const start = await noteTime(world);
   for (const value of ['bad', 'worse'])
     await scramble(world, value, (key, ttlMs) => void (ttlMs === undefined || world.keysWithBadTtl.add(key)));
+  await kv.batch(leasedMistakes);
   if (hasQuota) await kv.batch(keys.slice(0, 200).map((key) => ({ put: `a/z/${key}`, value: 'big'.padEnd(8_000) })));
   const end = await noteTime(world);
   await kv.put('a/later', (model['a/later'] = 'later'));
-  const from = await resolveTime(world, start);
-  await resolveTime(world, end);
+  const from = await resolveStart(world, start);
+  expect(await kv.revisionAt(end.timeMs)).toBeGreaterThanOrEqual(end.exact);
   if (hasQuota) setQuota(cluster, 1_450_000);
   await cluster.advance(2 * shortTtlMs);
+  // A key whose old TTL has ended stays as the mistake has left it.
+  const state = await readState(kv);
+  for (const key of endingKeys) if (state[key] !== undefined) model[key] = state[key];
   return { from, to: end.exact };
 }
 
@@ -147,6 +170,8 @@ async function checkTakeBack({ cluster, kv, laterWrites }: World, period: Period
     if (current[key] === undefined) delete expected[key];
     else expected[key] = current[key];
   }
+  // A key on an ordinary lease is in use, so it is kept.
+  for (const [key, value] of Object.entries(current)) if (key.endsWith('/leased')) expected[key] = value;
   setQuota(cluster, 0);
   await revert(kv, period);
   expect(await readState(kv)).toEqual(expected);

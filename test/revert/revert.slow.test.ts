@@ -5,10 +5,9 @@ import { allowLargeValue } from '../../src/client/keys/copied-value.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { log, once, service } from '../../src/kit/index.js';
 import { spansOfPrefixes } from '../../src/revert/plan.js';
-import { PromisedLeases } from '../../src/revert/promised-leases.js';
 import { RevertStore } from '../../src/revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../src/revert/take-back.js';
-import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
+import { findStartRevision } from '../../src/revert/time-bounds.js';
 import { testCluster, type TestCluster } from '../../src/testing/index.js';
 import { accessWorld, readWrite } from '../access/world.js';
 import { compactAll } from '../kit/faults.js';
@@ -93,12 +92,17 @@ describe('a revert', () => {
         'a/cached': 'delete',
         'a/expired': 'notRestored',
         'a/held': 'leased',
-        'a/overwritten': 'notRestored',
+        'a/overwritten': 'ttlEnded',
         'a/released': 'notRestored',
         'a/session': 'restore',
         'a/taken': 'leased',
       });
-      expect(await contents(kv)).toEqual({ 'a/held': 'bad', 'a/session': 'old', 'a/taken': 'bad' });
+      expect(await contents(kv)).toEqual({
+        'a/held': 'bad',
+        'a/overwritten': 'bad',
+        'a/session': 'old',
+        'a/taken': 'bad',
+      });
       expect((await kv.getTtl('a/session'))?.remainingMs).toSatisfy((ms: number) => ms > 55_000 && ms < 70_000);
       expect(await revert(kv, period)).toMatchObject({ 'a/session': 'done' });
     }));
@@ -167,29 +171,44 @@ describe('a revert', () => {
 });
 
 describe('a revert of keys with a TTL', () => {
-  test('keeps the keys whose TTL has ended since the plan that promised them', () =>
+  test.for(['before', 'after'])('keeps the keys whose old TTL or lease ends %s its plan', (when) =>
     withClient(async (kv, cluster) => {
-      await kv.put('a/ended', 'old', { ttlMs: 2_000 });
-      for (const key of ['a/deleted', 'a/promised']) await kv.put(key, 'old', { ttlMs: 60_000 });
+      for (const key of ['a/deleted', 'a/ttl']) await kv.put(key, 'old', { ttlMs: 5_000 });
+      await kv.put('a/leased', 'old', { lease: await kv.grantLease({ ttlMs: 5_000 }) });
       const period = await during(kv, () =>
-        kv.batch([{ put: 'a/ended', value: 'bad' }, { put: 'a/promised', value: 'bad' }, { delete: 'a/deleted' }]),
+        kv.batch([{ put: 'a/ttl', value: 'bad' }, { put: 'a/leased', value: 'bad' }, { delete: 'a/deleted' }]),
       );
-      await cluster.advance(10_000);
-      const promisedLeases = PromisedLeases.of((await plan(kv, period)).tally.restoredLeases);
-      await cluster.advance(70_000);
-      const outcomes = await revert(kv, period, ['a/'], { promisedLeases });
-      expect(outcomes).toEqual({ 'a/deleted': 'ttlEnded', 'a/ended': 'notRestored', 'a/promised': 'ttlEnded' });
-      expect(await contents(kv)).toEqual({ 'a/promised': 'bad' });
-      expect(await revert(kv, period)).toMatchObject({ 'a/promised': 'notRestored' });
+      const early = await plan(kv, period);
+      expect(early.tally.counts.restore).toBe(3);
+      await cluster.advance(15_000);
+      const outcomes = await (when === 'after' ? early.apply() : revert(kv, period));
+      expect(outcomes).toEqual({ 'a/deleted': 'notRestored', 'a/leased': 'ttlEnded', 'a/ttl': 'ttlEnded' });
+      expect(await contents(kv)).toEqual({ 'a/leased': 'bad', 'a/ttl': 'bad' });
+    }),
+  );
+
+  test('returns an overwritten key to its lease, but not one that was deleted in between', () =>
+    withClient(async (kv) => {
+      const lease = await kv.lease({ ttlMs: 60_000 });
+      for (const key of ['a/host', 'a/released']) await kv.put(key, 'old', { lease });
+      const period = await during(kv, async () => {
+        await kv.delete('a/released');
+        for (const key of ['a/host', 'a/released']) await kv.put(key, 'bad');
+      });
+      expect(await revert(kv, period)).toEqual({ 'a/host': 'restore', 'a/released': 'leased' });
+      expect(await contents(kv)).toEqual({ 'a/host': 'old', 'a/released': 'bad' });
+      expect((await kv.get('a/host'))?.leaseId).toBe(lease.id);
+      expect(await revert(kv, period)).toMatchObject({ 'a/host': 'done' });
     }));
 
-  test('encodes any number of promised leases in a short text, and rejects a mistyped one', () => {
-    const leaseIds = Array.from({ length: 5_000 }, (_, at) => 2 ** 50 + at);
-    const text = PromisedLeases.of(new Set(leaseIds)).toString();
-    expect([text.length, leaseIds.every((id) => PromisedLeases.parse(text)?.has(id))]).toEqual([520, true]);
-    const few = PromisedLeases.of(new Set(leaseIds.slice(0, 50)));
-    expect(leaseIds.filter((id) => few.has(id)).length).toBeLessThan(55);
-    for (const mistyped of ['', text.slice(0, -4), `A${text}`]) expect(PromisedLeases.parse(mistyped)).toBeUndefined();
+  test.for(['root', 'bob'])("keeps a key of another user's lease, and reverts the others (%s)", async (name) => {
+    const { admin, user } = await accessWorld({ nodes: 1 });
+    const { kv: ada } = await user('ada', readWrite('a/'));
+    const kv = name === 'root' ? admin : (await user(name, readWrite('a/'))).kv;
+    await ada.put('a/host', 'old', { lease: await ada.lease({ ttlMs: 60_000 }) });
+    const period = await during(admin, () => admin.batch(['a/host', 'a/new'].map((put) => ({ put, value: 'bad' }))));
+    expect(await revert(kv, period)).toEqual({ 'a/host': 'leased', 'a/new': 'delete' });
+    expect(await contents(kv)).toEqual({ 'a/host': 'bad' });
   });
 
   test.for(['before', 'after'])('restores on request the keys that a mistaken TTL removes %s its plan', (when) =>
@@ -252,9 +271,9 @@ test('the period that takes a revert back counts the writes of others, and knows
     const first = await plan(kv, period);
     await expect(first.apply(() => Promise.reject(new Error('interrupted')))).rejects.toThrow('interrupted');
     const second = await plan(kv, period);
-    expect(second.tally.revertedEarlier).toEqual({ count: 250, firstRevision: period.to + 1 });
+    expect(second.tally.revertedEarlier).toBe(250);
     const untilNow = await plan(kv, { from: period.from, to: period.to + 1 });
-    expect(untilNow.tally.revertedEarlier).toEqual({ count: 1, firstRevision: period.to + 1 });
+    expect(untilNow.tally.revertedEarlier).toBe(1);
 
     let count = 0;
     const run = await during(kv, () =>
@@ -269,12 +288,12 @@ test('the period that takes a revert back counts the writes of others, and knows
   }));
 
 describe('the changes around a time', () => {
-  const findDoubt = async (kv: KvorumClient, cluster: TestCluster, timeMs: number, prefix = 'a/') => {
+  const findStart = async (kv: KvorumClient, cluster: TestCluster, timeMs: number, prefix = 'a/') => {
     const bound = { timeMs, revision: await kv.revisionAt(timeMs) };
-    return findRevisionBeforeDoubt(new RevertStore(kv), spansOfPrefixes([prefix]), bound, wallTimeOf(cluster));
+    return findStartRevision(new RevertStore(kv), spansOfPrefixes([prefix]), bound, wallTimeOf(cluster));
   };
 
-  test.for([false, true])('are in doubt only within a second of a stamp (compacted: %s)', (isCompacted) =>
+  test.for([false, true])('are included only within a second of a stamp (compacted: %s)', (isCompacted) =>
     withClient(async (kv, cluster) => {
       await kv.put('a/1', 'first');
       await cluster.advance(2_000);
@@ -285,9 +304,9 @@ describe('the changes around a time', () => {
       await kv.delete('a/1');
       await cluster.advance(2_000);
       if (isCompacted) await kv.compact(revision);
-      expect(await findDoubt(kv, cluster, timeMs)).toBe(revision);
-      expect(await findDoubt(kv, cluster, timeMs, 'b/')).toBeUndefined();
-      expect(await findDoubt(kv, cluster, timeMs + 1_000)).toBeUndefined();
+      expect(await findStart(kv, cluster, timeMs)).toBe(revision);
+      expect(await findStart(kv, cluster, timeMs, 'b/')).toBe(revision + 1);
+      expect(await findStart(kv, cluster, timeMs + 1_000)).toBe(revision + 1);
     }),
   );
 });

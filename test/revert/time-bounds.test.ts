@@ -5,7 +5,7 @@ import { inspectionMethod } from '../../src/client/usage/inspection.js';
 import { RevisionTimeTable, revisionTimesMax } from '../../src/kv/tables/revision-times.js';
 import type { Period } from '../../src/revert/decision.js';
 import type { RevertStore } from '../../src/revert/store.js';
-import { findRevisionBeforeDoubt } from '../../src/revert/time-bounds.js';
+import { findStartRevision } from '../../src/revert/time-bounds.js';
 
 test('the doubt covers all writes that a thinned timestamp stands for', async () => {
   const times = new RevisionTimeTable();
@@ -27,8 +27,8 @@ test('the doubt covers all writes that a thinned timestamp stands for', async ()
     const timeMs = writtenAtMs(exact) + 500;
     const revision = times.revisionAt(timeMs, newest) ?? expect.unreachable();
     const spans = [{ start: 'a', end: 'b' }];
-    const earlier = await findRevisionBeforeDoubt(store, spans, { timeMs, revision }, writtenAtMs(newest));
-    expect(earlier ?? revision).toBeLessThanOrEqual(exact);
+    const start = await findStartRevision(store, spans, { timeMs, revision }, writtenAtMs(newest));
+    expect(start).toBeLessThanOrEqual(exact);
     errors.push(revision - exact);
   }
   expect(Math.max(...errors)).toBeGreaterThan(10);

@@ -2,7 +2,7 @@
 
 import { Option, type Command } from 'commander';
 import { integerParser, parseNonEmpty } from '../terminal/options.js';
-import { warnIfInFuture } from '../terminal/times.js';
+import { refuseFutureTime } from '../terminal/times.js';
 
 export interface MomentFlags {
   readonly revision?: number;
@@ -32,9 +32,9 @@ export function timeOption(action: string): Option {
   return new Option('--time <date>', text).argParser(parseTime).conflicts('revision');
 }
 
-/** The time is validated once the backups have been read, so that the error can list their periods. */
+/** A time that is not in the future is validated once the backups have been read, so that the error can list their periods. */
 function parseTime(text: string): string {
-  warnIfInFuture(text, Date.parse(text));
+  refuseFutureTime(Date.parse(text));
   return parseNonEmpty(text);
 }
 

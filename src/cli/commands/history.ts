@@ -1,16 +1,16 @@
 // The commands that work with history: history, diff, undo, revision-at and compact.
 
 import type { Command } from 'commander';
-import type { Change, Difference, Entry, UndoResult } from '../../client/index.js';
+import type { Change, Difference, Entry } from '../../client/index.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { escapeBytes, escapeKey, parseKey } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
+import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { parseDate } from '../terminal/moment.js';
 import { invalidateIndexesOption } from '../terminal/index-option.js';
 import { addClientFlags, integerParser, withClient, type ClientFlags } from '../terminal/options.js';
 import { entryToJson, printMessage, writeJson, writeLine } from '../terminal/output.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from './keys.js';
-import { findPartialUndoWarning } from './undo-parts.js';
 
 export function addHistoryCommands(program: Command): void {
   addHistoryCommand(program);
@@ -88,47 +88,29 @@ function differenceLines({ key, before, after }: Difference): string[] {
 }
 
 interface UndoFlags {
-  readonly skipLeased?: boolean;
   readonly invalidateIndexes?: boolean;
 }
 
 function addUndoCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('undo')))
-    .description('restore the keys that a revision changed to their previous state; fails if any was modified since')
-    .argument('<revision>', 'the revision to undo', integerParser(1))
-    .option(
-      '--skip-leased',
-      'leave a key absent if it had a lease, or a TTL that has run out, instead of making it permanent',
+    .description(
+      'restore the keys that a revision changed to their previous state, all or none; fails if any was modified since',
     )
+    .argument('<revision>', 'the revision to undo', integerParser(1))
     .addOption(invalidateIndexesOption())
     .action(async (revision: number, flags: ClientFlags & RangeFlags & UndoFlags) => {
-      const { skipLeased, invalidateIndexes } = flags;
-      const options = { ...rangeFromFlags(flags), skipLeased, invalidateIndexes, timeoutMs: flags.timeout };
-      const { done, warning } = await withClient(flags, async (client) => ({
-        done: await client.undo(revision, options),
-        warning: await findPartialUndoWarning(client, revision, rangeFromFlags(flags)),
-      }));
+      const { invalidateIndexes } = flags;
+      const options = { ...rangeFromFlags(flags), invalidateIndexes, timeoutMs: flags.timeout };
+      const done = await withClient(flags, (client) => client.undo(revision, options));
       if (flags.json) await writeJson(done);
       else await writeLine(`wrote ${countOf(done.keys, 'key')}, revision ${done.revision}`);
-      reportLeasedKeys(done);
       if (invalidateIndexes) printMessage('call reindex() on the indexed collections whose records were restored');
-      if (warning !== undefined) printMessage(warning);
+      if (done.skipped.length === 0) return;
+      // Every key is listed, because the command cannot be repeated to see the rest.
+      const names = done.skipped.map((key) => escapeKey(Buffer.from(key))).join(', ');
+      const count = countOf(done.skipped.length, 'key');
+      throw new NonZeroResultError('keysKept', `skipped ${count} that had a lease, or a TTL that has ended: ${names}`);
     });
-}
-
-function reportLeasedKeys({ madePermanent, skipped }: UndoResult): void {
-  if (skipped.length > 0) printMessage(`skipped ${describeLeasedKeys(skipped)}`);
-  if (madePermanent.length === 0) return;
-  printMessage(`warning: restored as permanent ${describeLeasedKeys(madePermanent)}`);
-  printMessage(
-    'A lock or claim among them stays held. Delete these keys, or expire them with kvorum ttl --set. To leave such keys out, use undo with --skip-leased.',
-  );
-}
-
-/** Lists every key, because the command cannot be repeated to see the rest. */
-function describeLeasedKeys(keys: readonly string[]): string {
-  const names = keys.map((key) => escapeKey(Buffer.from(key))).join(', ');
-  return `${countOf(keys.length, 'key')} that had a lease or a TTL: ${names}`;
 }
 
 function addRevisionAtCommand(program: Command): void {

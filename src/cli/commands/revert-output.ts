@@ -2,6 +2,7 @@
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { bytesToJson, escapeControls, escapeKey } from '../../base/escapes.js';
+import { countOf } from '../../base/plural.js';
 import type { KitResource } from '../../kit/overview/discovery.js';
 import { alignColumns, writeJson, writeLine } from '../terminal/output.js';
 import { formatZonedTime } from '../terminal/times.js';
@@ -23,19 +24,18 @@ const unwrittenLabels = {
   done: 'already reverted',
   changedLater: 'kept, changed after the period',
   expired: 'missing, expired or deleted after the period',
-  leased: 'kept, held by a lease',
-  ttlEnded: 'kept as it is, its old TTL has ended since the plan',
+  leased: 'kept, held by a lease or unable to return to one',
+  notRestored: 'left absent, had a lease or a TTL that has ended',
+  ttlEnded: 'kept as it is, its old lease or TTL has ended',
 };
 const planLabels: Record<Group, string> = {
   restore: 'to restore',
   delete: 'to delete',
-  notRestored: 'to delete or leave absent, had a lease or an expired TTL',
   ...unwrittenLabels,
 };
 const resultLabels: Record<Group, string> = {
   restore: 'restored',
   delete: 'deleted',
-  notRestored: 'deleted or left absent, had a lease or an expired TTL',
   ...unwrittenLabels,
 };
 
@@ -57,11 +57,18 @@ export function describePeriod(summary: PlanSummary): string[] {
   ];
 }
 
-/** `isRefused`: the summary's command would be refused, so the text does not offer it. */
+interface PlanStyle {
+  readonly isJson: boolean;
+  /** The summary's command would be refused, so the text does not offer it. */
+  readonly isRefused: boolean;
+  /** A bound of the period was given as a time. */
+  readonly hasTime: boolean;
+}
+
 export async function printPlan(
   summary: PlanSummary,
   tally: Tally,
-  { isJson, isRefused }: { readonly isJson: boolean; readonly isRefused: boolean },
+  { isJson, isRefused, hasTime }: PlanStyle,
 ): Promise<void> {
   const { examples } = tally;
   if (isJson) {
@@ -69,6 +76,8 @@ export async function printPlan(
     return writeJson({ applied: false, ...summary, ...countsToJson(tally), examples: listed });
   }
   for (const line of describePeriod(summary)) await writeLine(line);
+  if (hasTime)
+    await writeLine('including the changes within about a second of a time; kvorum history shows exact revisions');
   const rows = shownGroups(tally).map((group) => {
     const keys = examples.get(group) ?? [];
     const names = [...keys.map(formatKey), ...(tally.countOf(group) > keys.length ? ['...'] : [])];
@@ -89,9 +98,9 @@ export function printKey(key: ByteString, group: Group, isJson: boolean): Promis
 export interface RevertResult {
   /** The restored keys of which a compaction may have hidden a later delete. */
   readonly unverified: number;
-  /** Absent if nothing was written. */
+  /** Shows the plan that takes this run back. Absent if it wrote nothing, or others may have written to the prefixes. */
   readonly revertCommand: string | undefined;
-  /** The writes of other clients that `revertCommand` takes back too. Absent if they could not be counted. */
+  /** The writes of other clients between the first and last write of this run. Absent if they could not be counted. */
   readonly otherWrites: number | undefined;
   /** The keys that were already reverted when the command began, which `revertCommand` does not cover. */
   readonly revertedEarlier: number;
@@ -106,9 +115,14 @@ export async function printResult(
   if (isJson) return writeJson({ applied: true, ...summary, ...countsToJson(tally), ...result });
   const rows = shownGroups(tally).map((group) => [String(tally.countOf(group)), resultLabels[group]]);
   for (const line of alignColumns(rows, [0])) await writeLine(line);
+  if (result.otherWrites !== 0)
+    return writeLine('Other clients may have written to these prefixes meanwhile, so no period holds only this run.');
   if (result.revertCommand === undefined) return;
   await writeLine(`To take this revert back, start with:\n  ${result.revertCommand}`);
-  await writeLine('That period covers only this run, and not the writes of an earlier one that was interrupted.');
+  if (result.revertedEarlier > 0)
+    await writeLine(
+      `That leaves the ${countOf(result.revertedEarlier, 'key')} that had been reverted before this run.`,
+    );
 }
 
 function shownGroups(tally: Tally): Group[] {
@@ -118,7 +132,7 @@ function shownGroups(tally: Tally): Group[] {
 
 /** `expiredOrDeleted` is a part of `changedLater`. */
 function countsToJson({ counts, expired }: Tally): Record<string, unknown> {
-  return { counts, expiredOrDeleted: expired.missing };
+  return { counts, expiredOrDeleted: expired };
 }
 
 function keyToJson(key: ByteString, group: Group): Record<string, unknown> {

@@ -2,36 +2,38 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { fromByteString, toByteString, type ByteString } from '../../base/bytes.js';
-import { escapeControls, escapeKey, parseKey } from '../../base/escapes.js';
+import { escapeControls, parseKey } from '../../base/escapes.js';
+import { keyArgument, shellCommand } from '../../base/printed-command.js';
 import { describePrefixes, indexedRecordsError } from '../../client/history/indexed-prefixes.js';
 import { inspectionMethod } from '../../client/usage/inspection.js';
 import { applyPlan, type RevertWrites } from '../../revert/apply.js';
 import type { Period, PlannedKey, RevertRules } from '../../revert/decision.js';
 import { PlanFile } from '../../revert/plan-file.js';
 import { spansOfPrefixes } from '../../revert/plan.js';
-import { PromisedLeases } from '../../revert/promised-leases.js';
 import { groupOf, prepareRevert, Tally, type PrepareOptions } from '../../revert/revert.js';
 import { RevertStore } from '../../revert/store.js';
 import { countOtherWrites, periodOfWrites } from '../../revert/take-back.js';
+import { findStartRevision } from '../../revert/time-bounds.js';
 import { tryAdvisoryRead } from '../advisory-read.js';
-import { quoteForShell } from '../../base/shell.js';
 import { typedConnectionOptions } from '../terminal/command-text.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
 import { runInterruptibly } from '../terminal/interruption.js';
-import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../terminal/moment.js';
+import {
+  findRevision,
+  formatMoment,
+  momentHelp,
+  parseMoment,
+  ZonelessDate,
+  throwWithBackupAdvice,
+  type Moment,
+} from '../terminal/moment.js';
 import { invalidateIndexesOption } from '../terminal/index-option.js';
 import { addClientFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../terminal/output.js';
 import { Progress, progressBar } from '../terminal/progress.js';
+import { describeAssumedZone } from '../terminal/times.js';
 import { describeKit, describePeriod, printKey, printPlan, printResult, type PlanSummary } from './revert-output.js';
-import {
-  startArgumentChecks,
-  warnIfAllChangedLater,
-  warnOfEarlierRun,
-  warnOfEndedTtls,
-  warnOfExpiredKeys,
-  warnOfOtherWrites,
-} from './revert-warnings.js';
+import { startArgumentChecks, warnIfAllChangedLater, warnOfExpiredKeys } from './revert-warnings.js';
 
 interface RevertFlags extends ClientFlags {
   readonly prefix: readonly ByteString[];
@@ -39,10 +41,11 @@ interface RevertFlags extends ClientFlags {
   readonly to?: Moment;
   readonly includeKit?: boolean;
   readonly restoreExpired?: boolean;
-  readonly plannedTtls?: PromisedLeases;
   readonly invalidateIndexes?: boolean;
   readonly yes?: boolean;
 }
+
+type Bounds = Pick<RevertFlags, 'from' | 'to'>;
 
 interface RevertRun {
   readonly store: RevertStore;
@@ -51,7 +54,7 @@ interface RevertRun {
   /** Any key in the spans, for reading the cluster's revision with the user's rights. */
   readonly readableKey: ByteString;
   readonly rules: Omit<RevertRules, 'to'>;
-  readonly formatCommand: (period: Period, ...options: string[]) => string;
+  readonly formatCommand: (period: Bounds, ...options: string[]) => string;
 }
 
 interface Plan {
@@ -73,13 +76,8 @@ export function addRevertCommand(program: Command): void {
       '--restore-expired',
       'also restore the missing keys to which the period gave a TTL; history cannot tell whether they expired or were deleted',
     )
-    .option(
-      '--planned-ttls <code>',
-      'keep and list the keys whose old TTL has ended since the plan, instead of deleting them; the plan prints the code',
-      parsePlannedTtls,
-    )
     .addOption(invalidateIndexesOption())
-    .option('--yes', 'apply the plan; exit code 18 if some keys were kept')
+    .option('--yes', 'apply the plan, for which --from and --to must be revisions; exit code 18 if some keys were kept')
     .action((flags: RevertFlags, command: Command) =>
       runInterruptibly(({ signal }) => runRevert(flags, typedConnectionOptions(command), signal)),
     );
@@ -90,27 +88,28 @@ function addPrefix(text: string, earlier: readonly ByteString[] = []): ByteStrin
   return [...earlier, toByteString(parseKey(text))];
 }
 
-function parsePlannedTtls(text: string): PromisedLeases {
-  const leases = PromisedLeases.parse(text);
-  if (leases === undefined) throw new InvalidArgumentError('It must be the whole code that the plan has printed.');
-  return leases;
-}
-
 async function runRevert(flags: RevertFlags, connection: readonly string[], signal: AbortSignal): Promise<void> {
   const spans = spansOfPrefixes(flags.prefix);
   const readableKey = spans[0]?.start;
   if (readableKey === undefined) throw new UsageError('revert skips the keys below kvorum/; give another --prefix');
   if (flags.prefix.some((prefix) => prefix.startsWith('kvorum/') || 'kvorum/'.startsWith(prefix)))
     printMessage('warning: the keys below kvorum/ are skipped');
-  const formatCommand = ({ from, to }: Period, ...options: string[]): string => {
-    const prefixes = flags.prefix.flatMap((prefix) => ['--prefix', escapeKey(fromByteString(prefix))]);
-    const period = ['--from', String(from), '--to', String(to), ...(flags.includeKit ? ['--include-kit'] : [])];
-    return ['kvorum', 'revert', ...connection, ...prefixes, ...period, ...options].map(quoteForShell).join(' ');
+  const formatCommand = ({ from, to }: Bounds, ...options: string[]): string => {
+    const prefixes = flags.prefix.flatMap((prefix) => ['--prefix', keyArgument(fromByteString(prefix))]);
+    const period = ['--from', formatMoment(from), ...(to === undefined ? [] : ['--to', formatMoment(to)])];
+    return shellCommand`kvorum revert ${connection} ${prefixes} ${period} ${flags.includeKit ? ['--include-kit'] : []} ${options}`;
   };
+  // An open end or a duration would select other changes now than when the plan was shown.
+  if (flags.yes && (typeof flags.from !== 'number' || typeof flags.to !== 'number')) {
+    const plan = formatCommand(flags, ...(flags.restoreExpired ? ['--restore-expired'] : []));
+    throw new UsageError(
+      `nothing was changed: --yes needs revisions for both --from and --to; show the plan, which prints the command with them: ${plan}`,
+    );
+  }
   await withClient(flags, async (client) => {
-    const rules = { promisedLeases: flags.plannedTtls, restoresExpired: flags.restoreExpired };
+    const rules = { restoresExpired: flags.restoreExpired };
     const run = { store: new RevertStore(client, signal), flags, spans, readableKey, rules, formatCommand };
-    const file = flags.yes ? await PlanFile.create<PlannedKey>() : undefined;
+    const file = flags.yes ? new PlanFile<PlannedKey>() : undefined;
     try {
       const plan = await makePlan(run, file).catch(throwWithBackupAdvice);
       const objection = flags.includeKit ? undefined : findKitObjection(plan.summary);
@@ -125,7 +124,7 @@ async function runRevert(flags: RevertFlags, connection: readonly string[], sign
 
 async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefined): Promise<Plan> {
   const { store, flags, spans } = run;
-  const from = await findRevision(store.client, flags.from);
+  const from = await findPeriodStart(run);
   const givenEnd = flags.to === undefined ? undefined : await findRevision(store.client, flags.to);
   const planRevision = await store.currentRevision(run.readableKey);
   const period = { from, to: givenEnd ?? planRevision };
@@ -145,9 +144,21 @@ async function makePlan(run: RevertRun, storage: PlanFile<PlannedKey> | undefine
   return { summary, tally, planRevision };
 }
 
+async function findPeriodStart({ store, spans, flags: { from } }: RevertRun): Promise<number> {
+  if (typeof from === 'number') return from;
+  const [timeMs, revision] = [from.getTime(), await store.client.revisionAt(from)];
+  if (revision > 0) return findStartRevision(store, spans, { timeMs, revision }, Date.now());
+  const zone = from instanceof ZonelessDate ? `; ${describeAssumedZone('--from', timeMs)}` : '';
+  throw new UsageError(
+    `--from precedes the cluster's first write, so the revert would delete keys and restore none; find the last good revision with kvorum history --times <key>, or give --from 0${zone}`,
+  );
+}
+
 async function showPlan(run: RevertRun, plan: Plan, objection: string | undefined): Promise<void> {
   const { summary, tally } = plan;
-  await printPlan(summary, tally, { isJson: run.flags.json === true, isRefused: objection !== undefined });
+  const { json, from, to } = run.flags;
+  const hasTime = from instanceof Date || to instanceof Date;
+  await printPlan(summary, tally, { isJson: json === true, isRefused: objection !== undefined, hasTime });
   if (tally.indexedPrefixes.size > 0)
     printMessage(
       `the revert marks the indexes of ${describeIndexed(tally)} as not built; their queries fail until you call reindex()`,
@@ -184,22 +195,17 @@ async function readTimes(
   return { fromTimeMs, toTimeMs };
 }
 
-/** The command plans again, so it must carry what only this plan knows: which TTLs were still running. */
 function formatApplyCommand(
   { flags, formatCommand }: RevertRun,
   period: Period,
   tally: Tally,
   ...options: string[]
 ): string {
-  const { restoredLeases, counts } = tally;
-  const hasLeases = restoredLeases.size + counts.notRestored > 0;
-  const promised = flags.plannedTtls ?? (hasLeases ? PromisedLeases.of(restoredLeases) : undefined);
   return formatCommand(
     period,
     ...options,
     ...(flags.restoreExpired ? ['--restore-expired'] : []),
     ...(tally.indexedPrefixes.size > 0 || flags.invalidateIndexes ? ['--invalidate-indexes'] : []),
-    ...(promised === undefined ? [] : ['--planned-ttls', promised.toString()]),
     '--yes',
   );
 }
@@ -265,19 +271,16 @@ async function apply(run: RevertRun, plan: Plan, file: PlanFile<PlannedKey>): Pr
       );
     }
     warnOfExpiredKeys(tally);
-    warnOfEndedTtls(tally, flags.plannedTtls !== undefined);
   }
   const written = periodOfWrites(writes, { from, to: await store.currentRevision(readableKey) });
   const otherWrites = written === undefined ? 0 : await tryCountOtherWrites(run, written, writes);
-  const revertCommand = written && run.formatCommand(written);
-  const revertedEarlier = plan.tally.revertedEarlier.count;
+  // That period would take the writes of other clients back too.
+  const revertCommand = written !== undefined && otherWrites === 0 ? run.formatCommand(written) : undefined;
+  const { revertedEarlier } = plan.tally;
   await printResult(summary, tally, { unverified, revertCommand, otherWrites, revertedEarlier }, isJson);
-  warnOfOtherWrites(otherWrites);
-  if (written !== undefined) warnOfEarlierRun(plan.tally);
   warnIfAllChangedLater(tally, formatLongerPlan(run, plan));
-  const keptCount = tally.counts.changedLater + tally.counts.leased + tally.counts.ttlEnded;
-  if (keptCount > 0)
-    throw new NonZeroResultError('keysKept', `the revert kept ${keptCount} of the changed keys as they are`);
+  if (tally.keptCount > 0)
+    throw new NonZeroResultError('keysKept', `the revert kept ${tally.keptCount} of the changed keys as they are`);
 }
 
 function tryCountOtherWrites(

@@ -39,7 +39,7 @@ export const exitCodes = {
   programFailed: 16,
   /** `start`: a restored cluster has replaced this one. Unlike after `removed`, the data may still be needed. */
   superseded: 17,
-  /** `revert`, `log untrim`: the command completed, but kept some keys that other clients have written or hold. */
+  /** `revert`, `undo`, `log untrim`: the command completed, but left some keys as they are. */
   keysKept: 18,
   /** Interrupted by Ctrl-C (128 + SIGINT). */
   interrupted: 130,
@@ -72,7 +72,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   superseded:
     '`start`: a cluster restored from this one runs at a member address; keep the data, and do not restart the node',
   keysKept:
-    '`revert`, `log untrim`: it completed, but kept the listed keys or streams, which are in use or changed later',
+    '`revert`, `undo`, `log untrim`: it completed, but left the listed keys or streams as they are, because they changed later, are in use or had a lease',
   interrupted: 'interrupted by Ctrl-C',
 };
 

@@ -3,7 +3,7 @@
 import { InvalidArgumentError } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
 import { integerParser, parseDuration } from './options.js';
-import { warnIfInFuture } from './times.js';
+import { formatZonedTime, refuseFutureTime } from './times.js';
 
 /** A revision or a time. */
 export type Moment = number | Date;
@@ -20,7 +20,7 @@ function toDate(text: string, expected: string): Date {
   const date = zonelessPattern.test(text) ? new ZonelessDate(text) : new Date(text);
   if (!/^\d{4}-\d\d-\d\d/.test(text) || Number.isNaN(date.getTime()))
     throw new InvalidArgumentError(`It must be ${expected}.`);
-  warnIfInFuture(text, date.getTime());
+  refuseFutureTime(date.getTime());
   return date;
 }
 
@@ -30,6 +30,10 @@ export function parseDate(text: string): Date {
 
 export function parseMoment(text: string): Moment {
   return /^\d+$/.test(text) ? integerParser(0)(text) : toDate(text, momentHelp);
+}
+
+export function formatMoment(moment: Moment): string {
+  return typeof moment === 'number' ? String(moment) : formatZonedTime(moment.getTime());
 }
 
 export async function findRevision(client: Kvorum, moment: Moment): Promise<number> {

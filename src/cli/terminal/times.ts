@@ -1,6 +1,6 @@
-// Shows times with their zone, and warns of a time that was probably given in the wrong zone.
+// Shows times with their zone, and refuses a past time that lies in the future.
 
-import { printMessage } from './output.js';
+import { InvalidArgumentError } from 'commander';
 
 /** A time that was noted on another machine may be this far ahead. */
 const futureToleranceMs = 1_000;
@@ -14,23 +14,18 @@ export function formatZonedTime(timeMs: number): string {
   return `${local.slice(0, -1)}${offsetMinutes < 0 ? '-' : '+'}${hoursAndMinutes}`;
 }
 
-/** `text` is what was typed for `timeMs`. */
-export function warnIfInFuture(text: string, timeMs: number): void {
-  if (!isInFuture(timeMs)) return;
-  printMessage(`warning: ${text} is in the future, probably because of a wrong time zone: ${describeMeaning(timeMs)}`);
+/** For the parser of an option or argument that takes a past time. */
+export function refuseFutureTime(timeMs: number): void {
+  if (timeMs > Date.now() + futureToleranceMs)
+    throw new InvalidArgumentError(
+      `It is in the future, probably because of a wrong time zone: ${describeMeaning(timeMs)}.`,
+    );
 }
 
-/** For a time without a zone that has led to an unlikely result. A time in the future has had its own warning. */
-export function warnOfAssumedZone(option: string, timeMs: number): void {
-  if (isInFuture(timeMs)) return;
+/** For a time without a zone that has led to an unlikely result. */
+export function describeAssumedZone(option: string, timeMs: number): string {
   const { timeZone } = new Intl.DateTimeFormat().resolvedOptions();
-  printMessage(
-    `warning: ${option} has no time zone, so check that it is the time you meant: ${describeMeaning(timeMs)} in the local zone ${timeZone}; for UTC, end a clock time with Z`,
-  );
-}
-
-function isInFuture(timeMs: number): boolean {
-  return timeMs > Date.now() + futureToleranceMs;
+  return `${option} has no time zone, so check that it is the time you meant: ${describeMeaning(timeMs)} in the local zone ${timeZone}; for UTC, end a clock time with Z`;
 }
 
 function describeMeaning(timeMs: number): string {

@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../base/errors.js';
 import type { DeleteOperation, PutOperation, Revision, TransactionOperation } from '../../kv/commands.js';
-import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
+import { afterAllKeys, type LeaseTimesRequest } from '../../wire/clients/requests.js';
 import type { LeaseTime, TransactionResponse, WriteResponse } from '../../wire/clients/responses.js';
 import * as check from '../arguments.js';
 import { responseOrThrow, previousEntryReadError } from '../calls/call-errors.js';
@@ -45,6 +45,13 @@ export function createHistoryCalls(requester: Requester, options: WriteOptions):
       return send<'changes'>({ kind: 'changes', ...span, ...position, ...newest, revision });
     },
     get: (key, revision) => send<'get'>(buildGetAtRevision(key, revision)),
+    listKeys: async (span, revision, page) => {
+      const request = { kind: 'range', ...span, ...page, keysOnly: true, ...readFieldsAtRevision(revision) } as const;
+      return (await send<'range'>(request)).records;
+    },
+    checkLease: async (leaseId) => {
+      await send<'leaseKeys'>({ kind: 'leaseKeys', leaseId, after: afterAllKeys, limit: 1, ...newest });
+    },
     ttlLeases: (leases) => requester.readTtlLeases(leases, within()),
     commit: (operation) => requester.commit(operation, { ...options, ...within() }),
   };

@@ -1,27 +1,13 @@
-// Implements `history`, `diff` and `undo` from pages of changes. An undo must never overwrite a later write.
+// Implements `history` and `diff` from pages of changes.
 
-import { toByteString, toUnpooledBytes, type ByteString } from '../../base/bytes.js';
+import { toUnpooledBytes, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
-import { isIndexStatus } from '../../base/index-registration.js';
-import {
-  kvLimits,
-  type ChangeRecord,
-  type Compare,
-  type KeyRecord,
-  type KeySpan,
-  type LeaseId,
-  type Revision,
-  type TransactionOperation,
-} from '../../kv/commands.js';
+import type { ChangeRecord, KeyRecord, KeySpan, LeaseId, Revision, TransactionOperation } from '../../kv/commands.js';
 import type { LeaseTimesRequest } from '../../wire/clients/requests.js';
 import type { ChangesResponse, GetResponse, LeaseTime, TransactionResponse } from '../../wire/clients/responses.js';
 import { subRevisionMax, wireLimits } from '../../wire/limits.js';
-import { formatKey } from '../calls/call-errors.js';
-import { storeLimits } from '../engine/limits.js';
 import { Entry } from '../entry.js';
-import { revisionReadSteps, conflictErrorKeysMax, revisionReadByStep } from '../transactions/changed-keys.js';
-import type { Change, Difference, UndoResult } from './types.js';
-import { indexedRecordsError, type IndexedPrefixes } from './indexed-prefixes.js';
+import type { Change, Difference } from './types.js';
 
 /** The symbol that names a client's method for `HistoryCalls`, for the CLI. It is not part of the public API. */
 export const historyCalls = Symbol('historyCalls');
@@ -33,6 +19,10 @@ export interface HistoryCalls {
   changes(span: KeySpan, after: ChangePosition, revision: Revision): Promise<ChangesResponse>;
   /** `revision` must be at least 1. */
   get(key: ByteString, revision: Revision): Promise<GetResponse>;
+  /** The first records of a span, without values. `revision` must be at least 1. */
+  listKeys(span: KeySpan, revision: Revision, page: { limit: number; reverse: boolean }): Promise<readonly KeyRecord[]>;
+  /** Fails with LEASE_NOT_FOUND if the lease has ended, and with DENIED if it is another user's. */
+  checkLease(leaseId: LeaseId): Promise<void>;
   /** Those of the leases that are TTL leases and have not ended. */
   ttlLeases(leases: LeaseTimesRequest['leases']): Promise<LeaseTime[]>;
   commit(operation: TransactionOperation): Promise<TransactionResponse>;
@@ -47,13 +37,6 @@ interface ChangePosition {
 const differencesMax = 10_000;
 /** The number of concurrent reads. */
 const concurrentReadsMax = 64;
-/**
- * The maximum number of deleted keys for which `undo` uses one range compare each. The rest of a
- * transaction's range limit is reserved for the reads that name the changed keys in a CONFLICT error.
- */
-const deletedKeyComparesMax = storeLimits.transactionRangesMax - conflictErrorKeysMax;
-
-type WriteOperation = Extract<TransactionOperation['success'][number], { kind: 'put' | 'delete' }>;
 
 export async function readKeyHistory(
   calls: HistoryCalls,
@@ -87,153 +70,8 @@ export async function diff(calls: HistoryCalls, span: KeySpan, from: Revision, t
   });
 }
 
-export interface UndoRules {
-  readonly skipLeased: boolean;
-  readonly invalidateIndexes: boolean;
-  findIndexedPrefixes(keys: readonly ByteString[]): Promise<IndexedPrefixes>;
-}
-
-/** Restores the keys in `span` that a revision changed, provided that none of them has been written since. */
-export async function undo(
-  calls: HistoryCalls,
-  revision: Revision,
-  span: KeySpan,
-  rules: UndoRules,
-): Promise<UndoResult> {
-  try {
-    return await undoAtomically(calls, revision, span, rules);
-  } catch (error) {
-    if (!KvorumError.is(error, 'TOO_LARGE') && !KvorumError.is(error, 'CONFLICT')) throw error;
-    const { code, message, details } = error;
-    const advice = `to restore the keys in parts and keep later writes, use kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}; a delete of more than 10,000 keys takes several revisions, so for such a delete give times before and after it instead`;
-    throw new KvorumError(code, `${message}; ${advice}`, { details, cause: error });
-  }
-}
-
-async function undoAtomically(
-  calls: HistoryCalls,
-  revision: Revision,
-  span: KeySpan,
-  rules: UndoRules,
-): Promise<UndoResult> {
-  const last = await readLastChanges(calls, span, revision - 1, revision);
-  const { skipLeased } = rules;
-  const { keys, success: restoring, leasedKeys } = await planUndo(calls, revision, last, skipLeased);
-  const success = [...restoring, ...(await planInvalidation(restoring, rules))];
-  const compare = unchangedSinceCompares(revision, keys, last);
-  const operationsLeft = storeLimits.transactionOperationsMax - success.length - compare.length;
-  const named = keys.slice(0, Math.max(0, Math.min(conflictErrorKeysMax, operationsLeft)));
-  const failure = revisionReadSteps(named);
-  const response = await calls.commit({ kind: 'transaction', compare, success, failure });
-  if (response.path.charCodeAt(0) === 1) {
-    const [madePermanent, skipped] = skipLeased ? [[], leasedKeys] : [leasedKeys, []];
-    return { revision: response.revision, keys: restoring.length, madePermanent, skipped };
-  }
-  const written = named.flatMap((key, at) => {
-    const now = revisionReadByStep(response, at);
-    return now === (last.get(key)?.deleted === true ? 0 : revision) ? [] : [{ key: formatKey(key), revision: now }];
-  });
-  const names = written.map(({ key, revision: now }) => `${key} (now at ${now})`);
-  const how = names.length > 0 ? `: ${names.join(', ')}` : ', or there were too many later writes to check';
-  throw new KvorumError(
-    'CONFLICT',
-    `undo: keys of revision ${revision} have been overwritten${how}; nothing was changed`,
-    {
-      details: { operation: 'undo', revision, changed: written },
-    },
-  );
-}
-
-/** An undo cannot compute index entries, and those that it restores may belong to an earlier build. */
-async function planInvalidation(writes: readonly WriteOperation[], rules: UndoRules): Promise<WriteOperation[]> {
-  const indexed = await rules.findIndexedPrefixes(writes.flatMap((write) => (write.kind === 'put' ? [write.key] : [])));
-  if (indexed.size > 0 && !rules.invalidateIndexes)
-    throw indexedRecordsError('undo', [...indexed.keys()], 'pass invalidateIndexes: true (--invalidate-indexes)');
-  return [...indexed.values()].flat().map((key) => ({ kind: 'delete', key: toByteString(Buffer.from(key)) }));
-}
-
-interface UndoPlan {
-  /** The keys that must be unchanged since the revision, in ascending order. */
-  readonly keys: ByteString[];
-  readonly success: WriteOperation[];
-  /** The keys whose earlier version had a lease that is not a running TTL, as text. */
-  readonly leasedKeys: string[];
-}
-
-async function planUndo(
-  calls: HistoryCalls,
-  revision: Revision,
-  last: ReadonlyMap<ByteString, ChangeRecord>,
-  skipLeased: boolean,
-): Promise<UndoPlan> {
-  const changedKeys = [...last.keys()].sort();
-  const before = await readRecordsAt(calls, changedKeys, revision - 1);
-  const expiries = await readExpiries(calls, before, skipLeased);
-  const plan: UndoPlan = { keys: [], success: [], leasedKeys: [] };
-  for (const [at, key] of changedKeys.entries()) {
-    const record = before[at];
-    if (isIndexStatus(key, () => (record === undefined ? '' : toByteString(record.value)))) continue;
-    const losesLease = record !== undefined && record.leaseId !== 0 && !expiries.has(record.leaseId);
-    if (losesLease) plan.leasedKeys.push(Buffer.from(key, 'latin1').toString('utf8'));
-    const isSkipped = losesLease && skipLeased;
-    const wasDeleted = last.get(key)?.deleted === true;
-    // Such a key is not written, so it is no conflict if its holder has created it again.
-    if (isSkipped && wasDeleted) continue;
-    plan.keys.push(key);
-    if (record !== undefined && !isSkipped)
-      plan.success.push({ kind: 'put', key, value: record.value, ...expiries.get(record.leaseId) });
-    else if (!wasDeleted) plan.success.push({ kind: 'delete', key });
-  }
-  return plan;
-}
-
-/** The time left of the records' TTLs. The keys get new leases, because the old ones may belong to another user. */
-async function readExpiries(
-  calls: HistoryCalls,
-  records: readonly (KeyRecord | undefined)[],
-  skipsOverdue: boolean,
-): Promise<Map<LeaseId, { readonly ttlMs: number }>> {
-  const keyByLease = new Map<LeaseId, ByteString>();
-  for (const record of records)
-    if (record !== undefined && record.leaseId !== 0) keyByLease.set(record.leaseId, record.key);
-  const leases = await calls.ttlLeases([...keyByLease].map(([leaseId, key]) => ({ leaseId, key })));
-  const { leaseTtlMsMin, leaseTtlMsMax } = kvLimits;
-  return new Map(
-    leases
-      .filter(({ remainingMs }) => remainingMs > 0 || !skipsOverdue)
-      .map(({ leaseId, remainingMs }) => [
-        leaseId,
-        { ttlMs: Math.max(leaseTtlMsMin, Math.min(leaseTtlMsMax, remainingMs)) },
-      ]),
-  );
-}
-
-/**
- * Compares that hold if none of the keys has been written since `revision`. A deleted key needs a range
- * compare, and a transaction has a limited number of those, so many deleted keys share one range, which also
- * covers the keys between them. If one compare and one step per key would exceed the transaction limit, all
- * keys share one range.
- */
-function unchangedSinceCompares(
-  revision: Revision,
-  keys: readonly ByteString[],
-  last: ReadonlyMap<ByteString, ChangeRecord>,
-): Compare[] {
-  const unchanged = (some: readonly ByteString[]): Compare => {
-    return { kind: 'unchanged', of: { start: some[0] ?? '', end: `${some.at(-1)}\x00` }, since: revision };
-  };
-  const deleted = keys.filter((key) => last.get(key)?.deleted === true);
-  const compares = [
-    ...keys.flatMap((of): Compare[] =>
-      last.get(of)?.deleted === true ? [] : [{ kind: 'modRevision', of, relation: '=', number: revision }],
-    ),
-    ...(deleted.length <= deletedKeyComparesMax ? deleted.map((key) => unchanged([key])) : [unchanged(deleted)]),
-  ];
-  return compares.length + keys.length <= storeLimits.transactionOperationsMax ? compares : [unchanged(keys)];
-}
-
 /** Reads the keys at a revision. The results are in the order of `keys`. */
-async function readRecordsAt(
+export async function readRecordsAt(
   calls: HistoryCalls,
   keys: readonly ByteString[],
   revision: Revision,
@@ -249,28 +87,41 @@ async function readRecordsAt(
 }
 
 /** The last change of each key in the revisions after `from`, up to and including `to`. */
-async function readLastChanges(
+export async function readLastChanges(
   calls: HistoryCalls,
   span: KeySpan,
   from: Revision,
   to: Revision,
 ): Promise<Map<ByteString, ChangeRecord>> {
   const last = new Map<ByteString, ChangeRecord>();
+  for await (const change of listChanges(() => calls, span, from, to)) {
+    if (last.set(change.key, change).size <= differencesMax) continue;
+    throw new KvorumError(
+      'TOO_LARGE',
+      `more than ${differencesMax} keys were changed; select a smaller key range or revisions that are closer together`,
+    );
+  }
+  return last;
+}
+
+/**
+ * Yields the changes after `from`, up to and including `to`, oldest first. A `to` of 0 means up to the latest.
+ * `callsForPage` lets each page have a deadline of its own.
+ */
+export async function* listChanges(
+  callsForPage: () => HistoryCalls,
+  span: KeySpan,
+  from: Revision,
+  to: Revision,
+): AsyncGenerator<ChangeRecord, void> {
   let after: ChangePosition = { revision: from, subRevision: subRevisionMax };
-  let through = to;
-  for (;;) {
-    const { changes, more, revision } = await calls.changes(span, after, through);
+  for (let through = to; ;) {
+    const { changes, more, revision } = await callsForPage().changes(span, after, through);
     // The first page fixes the upper revision for the later ones.
     through = revision;
-    for (const change of changes) last.set(change.key, change);
-    if (last.size > differencesMax) {
-      throw new KvorumError(
-        'TOO_LARGE',
-        `more than ${differencesMax} keys were changed; select a smaller key range or revisions that are closer together`,
-      );
-    }
+    yield* changes;
     const newest = changes.at(-1);
-    if (!more || newest === undefined) return last;
+    if (!more || newest === undefined) return;
     after = { revision: newest.modRevision, subRevision: newest.sub };
   }
 }

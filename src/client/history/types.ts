@@ -27,8 +27,6 @@ export interface UndoResult {
   readonly revision: Revision;
   /** The number of keys that were written or deleted. */
   readonly keys: number;
-  /** The keys that had a lease or a TTL and were restored without one, as UTF-8 text. Empty with `skipLeased`. */
-  readonly madePermanent: readonly string[];
-  /** The keys that `skipLeased` has left out or deleted, as UTF-8 text. */
+  /** The deleted keys that stay absent, as UTF-8 text. Each had a lease, or a TTL that has ended. */
   readonly skipped: readonly string[];
 }

@@ -20,7 +20,7 @@ export interface RangeDeleteContext {
 /**
  * The initial number of keys per part: half of what one command may touch. It shrinks if a part is too large.
  */
-const keysPerDeleteMax = 5_000;
+export const keysPerDeleteMax = 5_000;
 
 /** Deletes `range` within `timeoutMs`: in one command if the cluster accepts that, otherwise in parts. */
 export async function deleteInParts(

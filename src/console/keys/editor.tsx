@@ -95,7 +95,7 @@ function Conflict({ draft, current }: { readonly draft: Draft; readonly current:
 }
 
 /** A write keeps only the current lease, so a lock or a registration that is written back would never expire. */
-export function LeaseWarning(props: { readonly old: Entry | null; readonly current: Entry | null }): VNode | null {
+function LeaseWarning(props: { readonly old: Entry | null; readonly current: Entry | null }): VNode | null {
   if (!props.old?.leaseId || props.current?.leaseId) return null;
   return <Notice tone="warn">This key had a lease. It is written without one, so it will not expire.</Notice>;
 }

@@ -3,18 +3,19 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatBytes, formatDuration } from '../../base/units.js';
-import { getJson } from '../data/api.js';
+import { asApiError, getJson } from '../data/api.js';
 import { buildDeleteCall, parseEntry, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { formatKey, type ByteString } from '../text/bytes.js';
 import { formatCount, formatTime } from '../text/format.js';
-import { CurlButton, confirmAction } from '../ui/action.js';
+import { CurlButton, confirmAction, showToast } from '../ui/action.js';
 import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
 import { draftByKey, startEdit, startNewKey } from './drafts.js';
-import { Editor, LeaseWarning } from './editor.js';
-import { confirmPut } from './indexed-writes.js';
+import { Editor } from './editor.js';
+import { confirmPut, confirmWrites } from './indexed-writes.js';
+import { lostLeaseId, planRestores } from './restored-versions.js';
 
 const versionsPerPage = 20;
 const timeLeftPollMs = 2_000;
@@ -142,7 +143,7 @@ function Versions({ name, current }: { readonly name: ByteString; readonly curre
                   {revision === current?.modRevision ? (
                     <Badge tone="good">current</Badge>
                   ) : (
-                    entry && <WriteButton onClick={() => confirmRestore(entry, current)}>Restore</WriteButton>
+                    entry && <WriteButton onClick={() => restoreVersion(entry, current)}>Restore</WriteButton>
                   )}
                 </div>
                 {entry && <DiffView before={changes[at + 1]?.entry?.value} after={entry.value} />}
@@ -159,7 +160,13 @@ function Versions({ name, current }: { readonly name: ByteString; readonly curre
   );
 }
 
-function confirmRestore(old: Entry, current: Entry | null): void {
+function restoreVersion(old: Entry, current: Entry | null): void {
+  confirmRestore(old, current).catch((error) => showToast(`Cannot read the TTL: ${asApiError(error).message}`));
+}
+
+async function confirmRestore(old: Entry, current: Entry | null): Promise<void> {
+  const difference = { key: old.key, pastEntry: old, currentEntry: current ?? undefined };
+  const regainsTtl = lostLeaseId(difference) !== 0;
   const action = {
     title: 'Restore version',
     details: (
@@ -168,12 +175,18 @@ function confirmRestore(old: Entry, current: Entry | null): void {
           Writes the value of revision {formatCount(old.modRevision)} to <code>{formatKey(old.key)}</code> as a new
           version, unless the key changes first.
         </p>
-        <LeaseWarning old={old} current={current} />
+        {regainsTtl && <p>The key gets the time that the TTL of that version has left.</p>}
         <DiffView before={current?.value} after={old.value} />
       </>
     ),
     confirmLabel: 'Restore',
     successMessage: 'The version was restored.',
   };
-  confirmPut(action, old.key, old.value, current);
+  if (!regainsTtl) return confirmPut(action, old.key, old.value, current);
+  const { restored, writes } = await planRestores([difference]);
+  if (restored.length === 0)
+    return showToast(
+      'This version cannot be restored: it had a lease, or a TTL that has ended, and would never expire.',
+    );
+  confirmWrites(action, [old.key], writes);
 }

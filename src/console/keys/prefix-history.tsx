@@ -5,11 +5,10 @@ import { useEffect, useState } from 'preact/hooks';
 import { isIndexStatus } from '../../base/index-registration.js';
 import { asApiError, getJson } from '../data/api.js';
 import { parseEntry, type Entry } from '../data/entries.js';
-import { readRunningTtls } from '../data/leases.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { formatKey, toBytesField, type ByteString } from '../text/bytes.js';
+import { formatKey, type ByteString } from '../text/bytes.js';
 import { formatCount, pluralize } from '../text/format.js';
 import { findReadableSpan, type Span } from '../text/spans.js';
 import { showToast } from '../ui/action.js';
@@ -17,17 +16,12 @@ import { Badge, Card, EmptyState, Heading, Notice, LoadResultView, WriteButton }
 import { DiffView } from '../ui/values.js';
 import { GrantSelector, PrefixField } from './screen.js';
 import { confirmWrites } from './indexed-writes.js';
+import { planRestores, type Difference } from './restored-versions.js';
 
 interface RevisionRange {
   readonly current: number;
   readonly oldest: number;
   readonly at?: number;
-}
-
-interface Difference {
-  readonly key: ByteString;
-  readonly pastEntry: Entry | undefined;
-  readonly currentEntry: Entry | undefined;
 }
 
 interface Comparison {
@@ -145,9 +139,8 @@ function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonl
 function Differences({ revision, differences, lastComparedKey }: Comparison): VNode {
   const title = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
   const canRestoreAll = differences.length > 0 && lastComparedKey === undefined;
-  const [skipsLeased, setSkipsLeased] = useState(true);
   const restore = (some: readonly Difference[]): void =>
-    void confirmRestore(some, revision, skipsLeased).catch((error) =>
+    void confirmRestore(some, revision).catch((error) =>
       showToast(`Cannot read the TTLs: ${asApiError(error).message}`),
     );
   const restoreAll = (
@@ -162,12 +155,6 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
           Only the keys up to <code>{formatKey(lastComparedKey)}</code> were compared. Use a longer prefix to see the
           others.
         </Notice>
-      )}
-      {differences.some((one) => lostLeaseId(one) !== 0) && (
-        <label class="switch">
-          <input type="checkbox" checked={skipsLeased} onChange={() => setSkipsLeased(!skipsLeased)} />
-          Skip leased keys that would become permanent
-        </label>
       )}
       {differences.slice(0, shownDifferencesMax).map((one) => (
         <article key={one.key} class="version" aria-label={formatKey(one.key)}>
@@ -190,38 +177,14 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
   );
 }
 
-/** The lease of the earlier version, or 0 if it had none or the key has a current lease to keep. */
-function lostLeaseId({ pastEntry, currentEntry }: Difference): number {
-  return currentEntry?.leaseId ? 0 : (pastEntry?.leaseId ?? 0);
-}
-
 /** One transaction, which fails if any of the keys has changed since it was compared. */
-async function confirmRestore(selected: readonly Difference[], revision: number, skipsLeased: boolean): Promise<void> {
-  const ttlMsByLease = await readRunningTtls(selected.map(lostLeaseId));
-  const becomesPermanent = (one: Difference): boolean => lostLeaseId(one) !== 0 && !ttlMsByLease.has(lostLeaseId(one));
-  const leased = selected.filter(becomesPermanent).length;
-  const leaseNote = skipsLeased
-    ? `It leaves out ${pluralize(leased, 'leased key')} that would never expire.`
-    : `It brings back ${pluralize(leased, 'leased key')} without a lease, so they will not expire.`;
-  const differences = selected
-    .map((one) => (skipsLeased && becomesPermanent(one) ? { ...one, pastEntry: undefined } : one))
-    .filter(({ key, pastEntry }) => !isIndexStatus(key, () => pastEntry?.value ?? ''))
-    .filter(({ pastEntry, currentEntry }) => pastEntry !== undefined || currentEntry !== undefined);
-  if (differences.length === 0) return showToast('There is nothing to restore while leased keys are skipped.');
-  const conditions = differences.map(({ key, currentEntry }) => ({
-    ...toBytesField('key', key),
-    ...(currentEntry === undefined ? { exists: false } : { modRevision: currentEntry.modRevision }),
-  }));
-  const success = differences.map(({ key, pastEntry, currentEntry }) =>
-    pastEntry === undefined
-      ? toBytesField('delete', key)
-      : {
-          ...toBytesField('put', key),
-          ...toBytesField('value', pastEntry.value),
-          keepLease: currentEntry?.leaseId ? true : undefined,
-          ttlMs: currentEntry?.leaseId ? undefined : ttlMsByLease.get(pastEntry.leaseId),
-        },
-  );
+async function confirmRestore(selected: readonly Difference[], revision: number): Promise<void> {
+  const wanted = selected.filter(({ key, pastEntry }) => !isIndexStatus(key, () => pastEntry?.value ?? ''));
+  const { restored: differences, writes } = await planRestores(wanted);
+  if (differences.length === 0)
+    return showToast('Nothing can be restored: these keys had a lease, or a TTL that has ended.');
+  const leased = wanted.length - differences.length;
+  const leaseNote = `It leaves out ${pluralize(leased, 'leased key')} that would never expire.`;
   const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;
   const action = {
     title: `Restore to revision ${formatCount(revision)}`,
@@ -237,5 +200,5 @@ async function confirmRestore(selected: readonly Difference[], revision: number,
     isDangerous: deleted > 0,
   };
   const written = differences.filter(({ pastEntry }) => pastEntry !== undefined).map(({ key }) => key);
-  confirmWrites(action, written, { compare: conditions, success });
+  confirmWrites(action, written, writes);
 }

@@ -11,11 +11,15 @@ import {
   batchKeysMax,
   clockSkewMsMax,
   commitTrim,
-  isCheapToDeleteByKey,
   readFollowerProgress,
   type TrimOutcome,
   type TrimRound,
 } from './trim-round.js';
+
+/** A transaction may have 256 ranges, and the followers take up to 101. */
+const rangesMax = 150;
+/** A range and its last key name three keys. */
+const rangeEventsMin = 4;
 
 interface KeyRange {
   readonly start: string;
@@ -27,7 +31,6 @@ interface DatedEvent {
   /** A corrupt record has no time. It must not stop retention, so it is deleted with the next event. */
   readonly timeMs: number | undefined;
   readonly isInStream: boolean;
-  readonly isSmall: boolean;
 }
 
 interface ExpiredPart {
@@ -54,14 +57,29 @@ export async function trimPublishedEvents(round: TrimRound): Promise<TrimOutcome
   while (expired.length > 0 && expired.at(-1)?.timeMs === undefined) expired.pop();
   const lastKey = expired.at(-1)?.key;
   if (lastKey === undefined) return 'waiting';
-  const deletes = expired.filter(({ isInStream }) => !isInStream).map(({ key }): Step => ({ delete: key }));
+  const success = planDeletes(expired);
   // Readers start after the floor, so it must stay below the first header of a stream.
-  if (hasPassedStreams || deletes.length < expired.length)
-    return commitTrim(round, { scanned: extractStamp(lastKey) }, { compare, success: deletes });
-  // The quota credits only the deletion of a single key, which pays for the growth of the settings.
-  const asRange = [{ delete: lastKey }, { delete: { start: range.start, end: lastKey } }];
-  const success = expired.every(({ isSmall }) => isSmall) ? deletes : asRange;
-  return commitTrim(round, { floor: extractStamp(lastKey) }, { compare, success });
+  const mark = hasPassedStreams || expired.some(({ isInStream }) => isInStream) ? 'scanned' : 'floor';
+  return commitTrim(round, { [mark]: extractStamp(lastKey) }, { compare, success }, expired.length);
+}
+
+/**
+ * Deletes the longest runs of published events as ranges, because every key that a request names counts against its
+ * user's limit on written bytes.
+ */
+function planDeletes(expired: readonly DatedEvent[]): Step[] {
+  const runs: string[][] = [[]];
+  for (const { key, isInStream } of expired) {
+    if (isInStream) runs.push([]);
+    else runs.at(-1)?.push(key);
+  }
+  runs.sort((a, b) => b.length - a.length);
+  return runs.flatMap((run, at): Step[] => {
+    const [start = '', end = ''] = [run[0], run.at(-1)];
+    if (run.length < rangeEventsMin || at >= rangesMax) return run.map((key) => ({ delete: key }));
+    // The quota credits only the deletion of a single key, which pays for the growth of the settings.
+    return [{ delete: end }, { delete: { start, end } }];
+  });
 }
 
 /**
@@ -117,6 +135,5 @@ export function dateEvent(entry: Entry, { seen }: LogSettings): DatedEvent {
     key,
     timeMs: header && Math.min(header.timeMs, latestMs),
     isInStream: header?.stream !== undefined,
-    isSmall: isCheapToDeleteByKey(entry),
   };
 }

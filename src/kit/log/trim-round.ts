@@ -51,7 +51,7 @@ export interface TrimChain {
   /** The `modRevision` of `about` after the last round. */
   aboutRevision?: number | undefined;
   followerProgress?: FollowerProgress | undefined;
-  /** The steps of all their successful commits. */
+  /** The size of all their successful commits, in the unit of `batchKeysMax`. */
   stepCount?: number;
 }
 
@@ -93,6 +93,7 @@ export async function commitTrim(
   { kv, keys, about, aboutRevision, chain = {} }: TrimRound,
   changes: Partial<LogSettings>,
   { compare = [], success = [] }: Transaction = {},
+  stepCount = success.length,
 ): Promise<TrimOutcome> {
   const transaction = {
     compare: [{ key: keys.settingsKey, modRevision: aboutRevision }, ...compare],
@@ -101,6 +102,6 @@ export async function commitTrim(
   const { succeeded, revision } = await sendUsingReserve(transaction, keys.settingsKey, (sent) => kv.txn(sent));
   if (!succeeded) return 'waiting';
   chain.aboutRevision = revision;
-  chain.stepCount = (chain.stepCount ?? 0) + transaction.success.length;
+  chain.stepCount = (chain.stepCount ?? 0) + stepCount + 1;
   return 'trimmed';
 }

@@ -38,8 +38,6 @@ export interface UntrimOptions {
   };
   /** Is kept up to date with the streams that are restored in part, so that a failure can name them. */
   readonly partialStreams?: Set<string>;
-  /** Called after the plan has been saved, and before anything is restored. */
-  readonly onPlanned?: () => Promise<void>;
   readonly onReused: (stream: string) => Promise<void> | void;
 }
 
@@ -62,7 +60,6 @@ export async function untrim(kv: Kvorum, keys: LogKeys, options: UntrimOptions):
   while ((await readSettings(kv, keys))?.about.deleting !== undefined) await trim(kv, keys);
   const { revision: to } = await kv.getWithRevision(keys.settingsKey);
   for await (const steps of planUntrim(kv, keys, from, to)) if (steps.length > 0) await storage.append(steps);
-  await options.onPlanned?.();
   const run: Run = { kv, keys, options, result: { events: 0, streams: 0, reused: 0 }, skipped: new Set() };
   try {
     for await (const steps of groupIndependentSteps(storage.read())) {

@@ -80,7 +80,10 @@ async function measureRevisionAge(kv: Kvorum, revision: number, nowMs: number): 
   let [lowMs, highMs, isTruncated] = [0, Infinity, false];
   const probe = async (ageMs: number): Promise<void> => {
     const revisionThen = await kv.revisionAt(Math.max(0, nowMs - ageMs)).catch((error: unknown) => {
+      // If this clock is ahead, the time has not come yet in the cluster.
+      if (KvorumError.is(error, 'INVALID_ARGUMENT')) return Infinity;
       if (!KvorumError.is(error, 'COMPACTED')) throw error;
+      return undefined;
     });
     if (revisionThen !== undefined && revisionThen >= revision && ageMs < nowMs) lowMs = ageMs;
     else [highMs, isTruncated] = [ageMs, revisionThen === undefined];

@@ -62,6 +62,9 @@ export interface ReadsOptions extends ReadIndexRoundsOptions {
   leaderTimeMs?(): Millis | undefined;
 }
 
+/** A client's clock may be this far ahead of the node's when it asks for the revision at a time. */
+const clockSkewMsMax = 10_000;
+
 /** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
 const smallValueBytes = 16_384;
 const inlineBytesPerTickMax = 1_048_576;
@@ -408,6 +411,11 @@ export class Reads {
   private revisionAtResponse(frame: RevisionAtRequest): ResponseFrame {
     const { stateMachine } = this.options;
     const { requestId, wallTimeMs } = frame;
+    const nowMs = Math.floor(this.options.clock.wallMs());
+    if (wallTimeMs > nowMs + clockSkewMsMax) {
+      const message = `the time is ${Math.round((wallTimeMs - nowMs) / 1_000)} s in the future, because it is ${new Date(nowMs).toISOString()} on this node; check its time zone and the clocks`;
+      return errorFrame(frame, 'INVALID_ARGUMENT', message);
+    }
     const revision = stateMachine.revisionAt(wallTimeMs);
     if (revision !== undefined) return { kind: 'revisionAtResponse', requestId, revision };
     const message = `the revision at ${new Date(wallTimeMs).toISOString()} is unknown: history starts at revision ${stateMachine.compactedRevision}`;

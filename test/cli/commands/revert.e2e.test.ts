@@ -1,4 +1,4 @@
-// `kvorum revert` and the hints of `kvorum undo`, against a real node.
+// `kvorum revert` and the refusals of `kvorum undo`, against a real node.
 
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -56,10 +56,10 @@ test('revert shows its plan, applies it with the printed command, and prints how
   expect(readdirSync(planDirectory).filter((name) => name.startsWith('kvorum-revert'))).toEqual([]);
 });
 
-test('the printed command keeps a key whose TTL has ended since the plan, and works in a shell', async () => {
+test('the printed command keeps a key whose lease has ended since the plan, and works in a shell', async () => {
   const prefix = "-it's $HOME `a`\n\\/";
-  const { revision } = await kv.put(`${prefix}1`, 'old', { ttlMs: 600_000 });
-  const leaseId = (await kv.get(`${prefix}1`))?.leaseId ?? expect.unreachable();
+  const lease = await kv.lease({ ttlMs: 600_000 });
+  const { revision } = await kv.put(`${prefix}1`, 'old', { lease });
   await kv.batch([
     { put: `${prefix}1`, value: 'bad' },
     { put: `${prefix}2`, value: 'bad' },
@@ -70,16 +70,12 @@ test('the printed command keeps a key whose TTL has ended since the plan, and wo
     return runCommand(words.split('\0').slice(0, -1), options);
   };
   const plan = await runCommand(['revert', '--prefix', prefix, '--from', String(revision)], options);
-  expect((await kvorum(`lease revoke ${leaseId}`)).code).toBe(0);
+  await lease.revoke();
 
   const applied = await runInShell(plan.stdout);
-  expect(applied).toMatchObject({ code: 18, stdout: expect.stringContaining('its old TTL has ended since the plan') });
+  expect(applied).toMatchObject({ code: 18, stdout: expect.stringContaining('its old lease or TTL has ended') });
   expect([await textOf(`${prefix}1`), await textOf(`${prefix}2`)]).toEqual(['bad', undefined]);
   expect((await runInShell(applied.stdout)).stdout).toMatch(/1 +to restore/);
-
-  const plain = await runInShell(plan.stdout.replace(/ --planned-ttls \S+/, ''));
-  expect([plain.code, await textOf(`${prefix}1`)]).toEqual([0, undefined]);
-  expect(plain.stderr).toMatch(/warning: the old lease or TTL of 1 key[^]*warning: 1 key had been reverted before/);
 });
 
 test('revert reports the keys that a mistaken TTL has removed, and restores them on request', async () => {
@@ -92,44 +88,65 @@ test('revert reports the keys that a mistaken TTL has removed, and restores them
   expect(kept.stdout).toContain('{"key":"gone/1","outcome":"changedLater","expiredOrDeleted":true}');
   const restored = await kvorum(suggestedCommand((await kvorum(`${line} --restore-expired`)).stdout));
   expect([restored.code, await textOf('gone/1')]).toEqual([0, 'old']);
-  expect(restored.stderr).toContain('history cannot tell an expiry from a delete');
 });
 
-test('a plan warns of keys that changed within the inexact second around its time', async () => {
-  const { revision } = await kv.put('close/1', 'old');
-  let stderr = '';
-  // The delete is in doubt unless it is the write that the cluster stamps.
+test('a plan includes the changes within the inexact second around its time', async () => {
+  await kv.put('close/1', 'old');
+  let [time, deleted] = [new Date(), 0];
+  // The time stands for a revision after the delete, unless the delete is the write that the cluster stamps.
   await until(async () => {
-    await kv.put('close/2', 'old');
-    const time = new Date().toISOString();
-    await kv.delete('close/2');
-    ({ stderr } = await kvorum(`revert --prefix close/ --from ${time}`));
-    return stderr.includes('so close to the time of --from');
-  }, 'a warning');
-  expect(Number(/to include them, use --from (\d+)/.exec(stderr)?.[1])).toBeGreaterThanOrEqual(revision - 1);
+    await kv.put('close/1', 'old');
+    time = new Date();
+    deleted = (await kv.delete('close/1')).revision;
+    return (await kv.revisionAt(time)) >= deleted;
+  }, 'a delete that shares its timestamp');
+  const { stdout } = await kvorum(`revert --prefix close/ --from ${time.toISOString()} --json`);
+  expect((JSON.parse(stdout) as { from: number }).from).toBeLessThan(deleted);
+});
+
+test('revert offers no command that would take back the writes of others', async () => {
+  const steps = Array.from({ length: 2_000 }, (_, at) => ({ put: `busy/${at}`, value: 'bad' }));
+  let result: Record<string, unknown> = {};
+  await until(async () => {
+    const { revision } = await kv.batch(steps);
+    let isReverting = true;
+    const writing = (async () => {
+      while (isReverting) await kv.put('busy/new', '');
+    })();
+    const { stdout } = await kvorum(`revert --prefix busy/ --from ${revision - 1} --to ${revision} --yes --json`);
+    isReverting = false;
+    await writing;
+    result = JSON.parse(stdout) as typeof result;
+    return result['otherWrites'] !== 0;
+  }, "a write between the revert's batches");
+  expect([result['applied'], 'revertCommand' in result]).toEqual([true, false]);
 });
 
 test('a plan shows the times of its bounds in the local zone', async () => {
   const { revision } = await kv.put('zone/1', 'v');
-  const args = ['revert', '--prefix', 'zone/', '--from', String(revision), '--to', '2999-01-31T12:00:00Z'];
+  const nowMs = Date.now();
+  const local = new Date(nowMs + 5.5 * 3_600_000).toISOString().slice(0, -1);
+  const args = ['revert', '--prefix', 'zone/', '--from', String(revision), '--to', new Date(nowMs).toISOString()];
   const environment = { ...node.environment, TZ: 'Asia/Kolkata' };
   const { stdout } = await repeatIfSkipped(() => runCommand(args, { environment }));
-  expect(stdout).toMatch(/from about 2\S+\+05:30 to 2999-01-31T17:30:00.000\+05:30\n/);
+  expect(stdout).toMatch(new RegExp(String.raw`from about 2\S+\+05:30 to ${local}\+05:30\n`));
 });
 
 test.for([
   'revert --prefix r/ --from',
   'log untrim r/ --from',
+  'revert --prefix r/ --from 1 --to',
   'revision-at',
   'export - --from-backup missing.backup --time',
-])('%s warns of a time in the future', async (line) => {
-  const { stderr } = await kvorum(`${line} 2999-01-31T12:00:00Z`);
-  expect(stderr.match(/warning: 2999\S+ is in the future, probably because of a wrong time zone/g)).toHaveLength(1);
+])('%s refuses a time in the future', async (line) => {
+  const { code, stderr } = await kvorum(`${line} 2999-01-31T12:00:00Z`);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('in the future, probably because of a wrong time zone')]);
 });
 
-test('revert warns of a time before the first write, and offers no command for an empty plan', async () => {
+test('revert refuses a time before the first write, and offers no command for an empty plan', async () => {
   await kv.put('young/1', 'v');
-  expect((await kvorum('revert --prefix young/ --from 20d')).stderr).toContain("precedes the cluster's first write");
+  const { code, stderr } = await kvorum('revert --prefix young/ --from 20d');
+  expect([code, stderr]).toEqual([2, expect.stringContaining("precedes the cluster's first write")]);
   const { stdout } = await kvorum('revert --prefix yuong/ --from 0');
   expect([stdout.includes('No key below these prefixes'), stdout.includes('--yes')]).toEqual([true, false]);
 });
@@ -189,36 +206,40 @@ test('revert blames no prefix for an empty period, and offers no command that wo
   expect([stdout.includes('would write nothing'), stdout.includes('--yes')]).toEqual([true, false]);
 });
 
-test('revert says that it deletes an overwritten key whose old version had a lease', async () => {
-  const { revision } = await kv.put('leased/1', 'old', { lease: await kv.lease({ ttlMs: 600_000 }) });
-  await kv.put('leased/1', 'bad');
+test('revert returns an overwritten key to its lease, and lists a deleted one', async () => {
+  const lease = await kv.lease({ ttlMs: 600_000 });
+  const { revision } = await kv.batch(['leased/1', 'leased/2'].map((put) => ({ put, value: 'old', lease })));
+  await kv.batch([{ put: 'leased/1', value: 'bad' }, { delete: 'leased/2' }]);
   const plan = await kvorum(`revert --prefix leased/ --from ${revision}`);
-  expect(plan.stdout).toMatch(/1 +to delete or leave absent, had a lease.* leased\/1\n/);
-  const { stdout } = await kvorum(suggestedCommand(plan.stdout));
-  expect(stdout).toMatch(/^deleted or left absent, had a lease.*: leased\/1\n/);
-  expect(await textOf('leased/1')).toBeUndefined();
+  expect(plan.stdout).toMatch(/1 +to restore +leased\/1\n/);
+  const { code, stdout } = await kvorum(suggestedCommand(plan.stdout));
+  expect([code, stdout]).toEqual([18, expect.stringMatching(/^left absent, had a lease.*: leased\/2\n/)]);
+  expect([await textOf('leased/1'), (await kv.get('leased/1'))?.leaseId]).toEqual(['old', lease.id]);
 });
 
 test('revert refuses bad input and changes to a log before it writes', async () => {
   const { revision } = await kv.put('before', '');
   await log(kv, 'app/log/', { Noted: z.string() }).publish({ type: 'Noted', data: '' });
+  const period = `--from ${revision} --to ${(await kv.put('after', '')).revision}`;
   for (const [options, message] of [
     ['--prefix= --from 1', 'must not be empty'],
-    ['--prefix kvorum/mirror --from 1', 'skips the keys below kvorum/'],
+    ['--prefix kvorum/mirror --from 1 --to 2', 'skips the keys below kvorum/'],
     ['--prefix app/ --from 5min', 'It must be a revision, a date'],
     ['--prefix app/ --from 2 --to 1', 'is after --to'],
     ['--prefix app/ --from 1 --to 99999', 'is in the future'],
-    [`--prefix app/ --from ${revision}`, 'the period changed the log app/log/'],
+    ['--prefix app/ --from 1', 'command with them: kvorum revert --prefix app/ --from 1\n'],
+    ['--prefix app/ --from 1 --to 1s', '--yes needs revisions'],
+    ['--prefix app/ --from 1s --to 2', '--yes needs revisions'],
+    [`--prefix app/ ${period}`, 'the period changed the log app/log/'],
   ] as const) {
     expect(await kvorum(`revert ${options} --yes`)).toMatchObject({
       code: 2,
       stderr: expect.stringContaining(message),
     });
   }
-  const line = `revert --prefix app/ --from ${revision} --include-kit --yes`;
-  expect((await kvorum(line, join(planDirectory, 'missing'))).stderr).toContain('cannot write the plan');
   expect(await kv.count({ prefix: 'app/' })).toBe(2);
-  expect([(await kvorum(line)).code, await kv.count({ prefix: 'app/' })]).toEqual([0, 0]);
+  const { code } = await kvorum(`revert --prefix app/ ${period} --include-kit --yes`, join(planDirectory, 'missing'));
+  expect([code, await kv.count({ prefix: 'app/' })]).toEqual([0, 0]);
 });
 
 test.for(['revert', 'undo'])('%s brings back an indexed collection as the guide describes', async (command) => {
@@ -241,23 +262,16 @@ test.for(['revert', 'undo'])('%s brings back an indexed collection as the guide 
   await expect(users.put('2', { email: 'ada@example.com' })).rejects.toMatchObject({ code: 'CONFLICT' });
 });
 
-test('undo points to revert if it refuses, or restores a part of a delete', async () => {
+test('undo points to revert if it refuses', async () => {
   for (const key of ['big/1', 'big/2', 'big/3']) await kv.put(key, 'x'.repeat(1_000_000));
   const { revision } = await kv.delete({ prefix: 'big/' });
   const refused = await kvorum(`undo ${revision}`);
   expect(refused.code).toBe(2);
   expect(refused.stderr).toContain(`kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`);
-  expect(refused.stderr).toContain('a delete of more than 10,000 keys takes several revisions');
-
-  for (const part of [0, 1, 2])
-    await kv.batch(Array.from({ length: 3_400 }, (_, at) => ({ put: `many/${part}-${at}`, value: '' })));
-  const deleted = await kv.delete({ prefix: 'many/' });
-  const part = await kvorum(`undo ${deleted.revision}`);
-  expect(part).toMatchObject({ code: 0, stderr: expect.stringMatching(/(may be|is) only one part.*kvorum revert/) });
 });
 
 test('revert names the procedure for backups if the history is gone', async () => {
   await kv.compact((await kv.put('last', '')).revision);
-  const { code, stderr } = await kvorum('revert --prefix r/ --from 1 --yes');
+  const { code, stderr } = await kvorum('revert --prefix r/ --from 1 --to 2 --yes');
   expect([code, stderr]).toEqual([1, expect.stringContaining('kvorum export --from-backup')]);
 });

@@ -12,8 +12,10 @@ test('undo names leased keys, and lease list labels TTL leases for a user who ma
   const lease = await client.grantLease({ ttlMs: 3_600_000 });
   await client.put('claim', '', { lease });
   const revision = String((await client.delete('claim')).revision);
-  expect((await run('undo', revision, '--skip-leased')).stderr).toMatch(/skipped 1 key .*: claim/);
-  expect((await run('undo', revision)).stderr).toMatch(/warning: .*permanent.*: claim.*--skip-leased/s);
+  expect(await run('undo', revision)).toMatchObject({
+    code: 18,
+    stderr: expect.stringMatching(/skipped 1 key .*: claim/),
+  });
 
   expect((await run('put', 'short', '', '--ttl', '0.2ms')).code).toBe(0);
   await client.put('voucher', '', { ttlMs: 7 * 86_400_000 });

@@ -189,7 +189,7 @@ describe('a running worker notices what an undo has restored:', () => {
     const { revision } = await f.kv.delete({ prefix: 'jobs/' });
     gate.open();
     await startMany(f, 30, 'new').then(() => f.c.advance(3_000));
-    await f.kv.undo(revision, { skipLeased: true });
+    await f.kv.undo(revision);
     await f.c.advance(1_000);
     expect([await f.text('old'), await f.text('new'), await f.text('jobs/rescan')]).toEqual([
       `${count}`,

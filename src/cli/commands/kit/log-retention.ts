@@ -3,13 +3,16 @@
 import { InvalidArgumentError, type Command } from 'commander';
 import { escapeControls } from '../../../base/escapes.js';
 import { countOf } from '../../../base/plural.js';
+import { keyArgument, shellCommand } from '../../../base/printed-command.js';
+import { hasReadRights } from '../../../client/access/read-rights.js';
 import type { Kvorum } from '../../../client/index.js';
 import { countDue, type DueCounts } from '../../../kit/log/due.js';
 import { LogKeys, parseLogSettings, retentionMsOf, type LogSettings } from '../../../kit/log/layout.js';
 import { checkRetentionMs, checkWithinKeepMs, writeRetention } from '../../../kit/log/retention-setting.js';
 import { trimAll } from '../../../kit/log/retention.js';
 import { tryAdvisoryRead } from '../../advisory-read.js';
-import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { typedConnectionOptions } from '../../terminal/command-text.js';
+import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { parseMilliseconds, withClient, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
 import { writeRow } from './shared.js';
@@ -23,7 +26,7 @@ export function addRetentionCommands(command: (name: string) => Command): void {
       'print or set how long published events and finished streams are kept; it applies to existing events too',
     )
     .argument('[time]', 'the new retention: at least 10m (minutes), such as 30d, or forever', parseRetention)
-    .option('--dry-run', 'show what would be due for deletion, and change nothing')
+    .option('--yes', 'set a shorter retention although existing events become due for deletion at once')
     .action(showOrSetRetention);
   command('trim')
     .description('delete what has expired now, as the processes that use the log do about once a minute')
@@ -56,10 +59,7 @@ function describeRetention(retentionMs: number): string {
   return `for ${countOf(count, wordByUnit[unit])}`;
 }
 
-function describeDue(due: DueCounts | undefined): string {
-  if (due === undefined) return 'what is due for deletion could not be counted';
-  const { events, streams, more } = due;
-  if (events + streams === 0 && !more) return 'nothing is due for deletion now';
+function describeDue({ events, streams, more }: DueCounts): string {
   const counts = `${countOf(events, 'published event')} and ${countOf(streams, 'finished stream')}`;
   return `${more ? 'at least ' : ''}${counts} are due for deletion now`;
 }
@@ -73,39 +73,47 @@ export async function readSettings(client: Kvorum, keys: LogKeys): Promise<LogSe
 async function showOrSetRetention(
   prefix: string,
   wantedMs: number | undefined,
-  flags: ClientFlags & { readonly dryRun?: boolean },
+  flags: ClientFlags & { readonly yes?: boolean },
+  command: Command,
 ): Promise<void> {
+  if (wantedMs === undefined && flags.yes) throw new UsageError('--yes needs a new retention, such as 30d');
   const keys = new LogKeys(prefix);
   await withClient(flags, async (client) => {
     const about = await readSettings(client, keys);
     const retentionMs = wantedMs ?? retentionMsOf(about);
     const json = { retentionMs: retentionMs === Infinity ? null : retentionMs };
-    if (wantedMs === undefined && !flags.dryRun) return writeRow(flags, json, [formatRetention(retentionMs)]);
+    if (wantedMs === undefined) return writeRow(flags, json, [formatRetention(retentionMs)]);
     checkWithinKeepMs(keys, about, retentionMs);
-    const count = (): Promise<DueCounts> => countDue(client, keys, about, retentionMs);
-    const due =
-      flags.dryRun || retentionMs === Infinity
-        ? await count()
-        : await tryAdvisoryRead(client, {
-            subject: 'the count of what is due for deletion',
-            needs: [{ prefix: keys.eventsPrefix }, { prefix: keys.finishedPrefix }],
-            read: count,
-          });
     const earlier =
       retentionMs === retentionMsOf(about) ? '' : ` instead of ${describeRetention(retentionMsOf(about))}`;
-    const effect = `its events ${describeRetention(retentionMs)}${earlier}; ${describeDue(due)}`;
-    if (flags.dryRun)
-      return writeRow(flags, { ...json, dryRun: true, due }, [`dry run: ${prefix} would keep ${effect}`]);
-    printMessage(escapeControls(`${prefix} will keep ${effect}`));
-    if (due === undefined || due.events + due.streams > 0)
-      printMessage(
-        'if that is a mistake, set the right retention, and then run kvorum log untrim while the history lasts',
+    const effect = `its events ${describeRetention(retentionMs)}${earlier}`;
+    const needsCheck = retentionMs < retentionMsOf(about) && !flags.yes;
+    const loss = needsCheck ? await describeLoss(client, keys, about, retentionMs) : undefined;
+    if (loss !== undefined) {
+      const confirmed = shellCommand`kvorum log retention ${typedConnectionOptions(command)} ${keyArgument(prefix)} ${formatRetention(retentionMs)} --yes`;
+      throw new UsageError(
+        `nothing was changed: ${escapeControls(prefix)} would keep ${effect}; ${loss}; to delete them, run: ${confirmed}`,
       );
+    }
+    printMessage(escapeControls(`${prefix} will keep ${effect}`));
     await writeRetention(client, keys, retentionMs);
     // The log may have been deleted meanwhile.
     await readSettings(client, keys);
     await writeRow(flags, json, [formatRetention(retentionMs)]);
   });
+}
+
+/** Returns `undefined` only if the retention certainly makes nothing due now. */
+async function describeLoss(
+  client: Kvorum,
+  keys: LogKeys,
+  about: LogSettings,
+  retentionMs: number,
+): Promise<string | undefined> {
+  if (!(await hasReadRights(client.access, [{ prefix: keys.eventsPrefix }, { prefix: keys.finishedPrefix }])))
+    return 'this user may not read the events, so any of them may be due for deletion now';
+  const due = await countDue(client, keys, about, retentionMs);
+  return due.events + due.streams > 0 || due.more ? describeDue(due) : undefined;
 }
 
 async function trimLog(prefix: string, flags: ClientFlags): Promise<void> {

@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { toByteString } from '../../../base/bytes.js';
 import { parseKey } from '../../../base/escapes.js';
 import { countOf } from '../../../base/plural.js';
+import { keyArgument, shellCommand } from '../../../base/printed-command.js';
 import { KvorumError, type KvorumClient } from '../../../client/index.js';
 import { checkName } from '../../../kit/common/arguments.js';
 import { formatDiscardCommand } from '../../../kit/log/discard-command.js';
@@ -14,13 +15,13 @@ import type { UntrimStep } from '../../../kit/log/untrim-plan.js';
 import { untrim, type UntrimResult } from '../../../kit/log/untrim.js';
 import { PlanFile } from '../../../revert/plan-file.js';
 import { spansOfPrefixes } from '../../../revert/plan.js';
-import { quoteForShell } from '../../../base/shell.js';
+import { RevertStore } from '../../../revert/store.js';
+import { findStartRevision } from '../../../revert/time-bounds.js';
 import { typedConnectionOptions } from '../../terminal/command-text.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
-import { findRevision, momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
+import { momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../../terminal/output.js';
-import { startInexactTimeCheck } from '../inexact-time.js';
 import { readSettings, warnIfDue } from './log-retention.js';
 import { parsePrefix, writeRow } from './shared.js';
 
@@ -74,18 +75,14 @@ async function restoreDeleted(
   const { prefix } = keys;
   const onReused = (stream: string): Promise<void> =>
     writeRow(flags, { reusedStream: stream }, [`not restored, because its name is in use again: ${stream}`]);
-  const storage = await PlanFile.create<UntrimStep>();
+  const storage = new PlanFile<UntrimStep>();
   const partialStreams = new Set<string>();
   try {
-    const from = await findRevision(client, flags.from);
-    const spans = spansOfPrefixes([keys.eventsPrefix, keys.streamsPrefix].map((one) => toByteString(Buffer.from(one))));
-    const bound = { option: '--from', moment: flags.from, revision: from, deletesOnly: true } as const;
-    const warnOfInexactTime = startInexactTimeCheck(client, spans, bound);
-    const words = ['kvorum', 'log', 'untrim', ...connection, '--from', String(from)];
-    const rerun = [...words, ...(prefix.startsWith('-') ? ['--'] : []), prefix].map(quoteForShell).join(' ');
+    const from = await findStart(client, keys, flags.from);
+    const rerun = shellCommand`kvorum log untrim ${connection} --from ${from} ${keyArgument(prefix)}`;
     // A duration would mean a later revision in a rerun.
     if (flags.from instanceof Date) printMessage(`if this stops, complete it while the history lasts with: ${rerun}`);
-    return await untrim(client, keys, { from, storage, partialStreams, onPlanned: warnOfInexactTime, onReused });
+    return await untrim(client, keys, { from, storage, partialStreams, onReused });
   } catch (error) {
     for (const stream of partialStreams) {
       const discard = formatDiscardCommand(prefix, stream, connection);
@@ -99,6 +96,14 @@ async function restoreDeleted(
   } finally {
     await storage.close();
   }
+}
+
+/** A time includes the deletions that are too close to it to tell on which side they lie. */
+async function findStart(client: KvorumClient, keys: LogKeys, from: Moment): Promise<number> {
+  if (typeof from === 'number') return from;
+  const prefixes = [keys.eventsPrefix, keys.streamsPrefix].map((prefix) => toByteString(Buffer.from(prefix)));
+  const start = { timeMs: from.getTime(), revision: await client.revisionAt(from), deletesOnly: true };
+  return findStartRevision(new RevertStore(client), spansOfPrefixes(prefixes), start, Date.now());
 }
 
 async function discardPartialStream(prefix: string, name: string, flags: ClientFlags): Promise<void> {

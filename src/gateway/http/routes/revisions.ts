@@ -20,7 +20,7 @@ export const revisionsRoute = defineRoute({
   path: '/v1/revisions',
   operationId: 'getRevisions',
   summary: 'Show the range of readable revisions, and the revision at a time',
-  parameters: { timeMs: integerSchema(0).optional().describe('A time in Unix milliseconds.'), ...callParameters },
+  parameters: { timeMs: integerSchema(0).optional().describe('A past time in Unix milliseconds.'), ...callParameters },
   responses: {
     200: { description: 'The revisions.', schema: revisionsSchema },
     410: { description: 'The history at that time was compacted.' },

@@ -39,7 +39,7 @@ async function observeCommands(run: Run): Promise<void> {
   await setup.lock('app/lock');
   const app = { user: 'app' };
   await run.command('undo', `undo ${revision + 1} --prefix app/`, app);
-  await run.command('revert', `revert --prefix app/a --from ${revision - 1} --yes`, app);
+  await run.command('revert', `revert --prefix app/a --from ${revision - 1} --to ${revision} --yes`, app);
   await run.command('revert of foreign keys', `revert --prefix users/ --from ${revision}`, app);
   await run.command('a busy lock', 'lock app/lock --wait 0 -- true', app);
   await run.command('lock --show', 'lock --show app/lock', { ...app, select: fieldsOf });

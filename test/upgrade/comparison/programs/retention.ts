@@ -48,7 +48,7 @@ export const retention: Program = {
     await run.uncountedStep('automatic clean-up', () => countInVirtualTime(run));
     await fillLog(run, 'orders/');
     const { revision } = await setup.put('other', '');
-    await run.command('a dry run', 'log retention orders/ 1d --dry-run');
+    await run.command('the retention', 'log retention orders/');
     await run.command('trim without a retention', 'log trim orders/');
     // The commands accept no retention below ten minutes.
     await setup.update('orders/about', (entry) =>

@@ -36,7 +36,8 @@ export const revert: Program = {
     await setup.put('full/b', 'x'.repeat(quotaBytes - 1_000));
     await setup.put('full/c', 'x'.repeat(2_000)).catch(() => undefined);
     await run.command('a put at the quota', `put full/d ${'x'.repeat(2_000)}`);
-    await run.command('revert at the quota', `revert --prefix full/ --from ${beforeFull} --yes`);
+    const { revision: full } = await setup.getWithRevision('full/a');
+    await run.command('revert at the quota', `revert --prefix full/ --from ${beforeFull} --to ${full} --yes`);
 
     await setup.compact(end);
     // The checks of the arguments run beside the plan, until it fails.

@@ -24,7 +24,10 @@ export const slowLink: Program = {
     await run.command('user put', 'access user put reader');
     await run.command('task limit', 'task limit mails/ --starts 1 --per-ms 1000');
     await run.command('log retention', 'log retention orders/ 1d');
-    await run.command('revert', `revert --prefix config/ --prefix confg/ --from ${revision} --yes`);
+    await run.command(
+      'revert',
+      `revert --prefix config/ --prefix confg/ --from ${revision} --to ${revision + 1} --yes`,
+    );
 
     const kv = await run.connectUntracked();
     const users = usersOf(kv);
