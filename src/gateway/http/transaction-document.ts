@@ -5,8 +5,10 @@
 import { z } from 'zod';
 import type { Transaction } from '../../client/index.js';
 import type { StepKind } from '../../client/internal.js';
+import { describeRoundedRevision, isRoundedNumber } from '../rounded-revision.js';
 import { allowFloatNotation, describeIssue, NumberLiteral } from './json-body.js';
 import { integerSchema, leaseIdSchema, keyTtlMsSchema } from './parameters.js';
+import { invalidArgumentError } from './problem.js';
 import type { Json } from './reply.js';
 import { openApiComponent, componentRef } from './schemas.js';
 
@@ -82,6 +84,16 @@ const spanFields = bytesFields({
 });
 
 const numberComparisonSchema = comparisonSchema(allowFloatNotation(integerSchema(0)), 'an integer of at least 0');
+const revisionComparisonSchema = comparisonSchema(
+  z.preprocess(toRevision, integerSchema(0)),
+  'an integer of at least 0',
+);
+
+function toRevision(given: unknown): unknown {
+  if (!(given instanceof NumberLiteral)) return given;
+  if (!isRoundedNumber(given.text)) return Number(given.text);
+  throw invalidArgumentError(`a compared revision ${describeRoundedRevision(given.text)}`);
+}
 
 const compareSchema = openApiComponent(
   'Compare',
@@ -93,8 +105,8 @@ const compareSchema = openApiComponent(
       value: comparisonSchema(textSchema, 'text'),
       valueBase64: comparisonSchema(base64Schema, 'base64'),
       version: numberComparisonSchema,
-      createRevision: numberComparisonSchema,
-      modRevision: numberComparisonSchema,
+      createRevision: revisionComparisonSchema,
+      modRevision: revisionComparisonSchema,
       leaseId: numberComparisonSchema,
     })
     .transform(mergeBase64Fields),

@@ -241,6 +241,17 @@ describe('JSON', () => {
   });
 });
 
+test('a revision that was rounded is refused in every field, and an exact one in any notation is not', () => {
+  const parse = (body: string) => parseBody(Buffer.from(body));
+  for (const name of ['revision', 'start_revision', 'startRevision', 'mod_revision', 'min_create_revision']) {
+    for (const rounded of ['1.8868301977355e+15', '1.88683019773545E15', '1.0000000000001e+14', '2e15'])
+      expect(() => parse(`{"a":[{"${name}":${rounded}}]}`)).toThrow(/has been rounded.*--short-revisions/);
+    for (const exact of ['1.886830197735451e+15', '1886830197735400.0', '9.9999999999999e+13', '5e3'])
+      expect(parse(`{"${name}":${exact}}`)).toEqual([{ [name]: Number(exact) }]);
+  }
+  expect(parse('{"limit":1e15}')).toEqual([{ limit: 1e15 }]);
+});
+
 test('JSON numbers of 64 bits are exact', () => {
   const parse = (body: string) => parseBody(Buffer.from(body));
   const leaseId = (number: string) => fromJson('LeaseRevokeRequest', parse(`{"ID": ${number} }`)[0]).ID;

@@ -125,6 +125,8 @@ describe('a request is rejected without effect', () => {
     ['{"success":[{"put":"a","value":"\\ud800"}]}', 400, 'surrogate'],
     ['{"success":[{"delete":{}}]}', 400, 'every key'],
     ['{"success":[{"delete":1.5,"previous":1}]}', 400, 'previous'],
+    ['{"compare":[{"key":"a","modRevision":1.8868301977355e+15}]}', 400, '--short-revisions'],
+    ['{"compare":[{"key":"a","createRevision":{"<":1.8868301977355e+15}}]}', 400, 'has been rounded'],
     ['{"success":[{"increment":"a","by":1.5}]}', 400, 'integer'],
     ['{"success":[{"put":"a","value":""},{"put":"a","value":""}]}', 400, 'a'],
   ])('with the transaction %s', async (body, status, hint) => {
