@@ -140,6 +140,25 @@ describe('a restore at a past revision', () => {
   });
 });
 
+test.each([false, true])(
+  'restores in quick succession reuse no revision, from any backup; short: %s',
+  (shortRevisions) => {
+    const stepMs = shortRevisions ? 180_000 : 2_000;
+    const backups = [{ ...header, revision: 5_000, compactedRevision: 0, savedMs: nowMs }];
+    let issued = 5_000;
+    // Each number is the backup to restore: 0 is of the original cluster, and n of the nth restored one.
+    for (const [step, choice] of [0, 1, 1, 0, 2, 5, 6, 1, 7].entries()) {
+      const backup = backups[choice] ?? header;
+      const atMs = nowMs + (step + 1) * stepMs;
+      const offset = restoreRevisionOffset(backup, atMs, { shortRevisions });
+      expect([backup.compactedRevision + offset > issued, offset % 2 ** 20]).toEqual([true, 0]);
+      const [revision, compactedRevision] = [backup.revision + offset + 1_000, backup.compactedRevision + offset];
+      backups.push({ ...header, revision, compactedRevision, savedMs: atMs + 500 });
+      issued = revision + 50_000;
+    }
+  },
+);
+
 describe('short revisions', () => {
   const offsetOf = (revision: number, atMs: number, plan: RestorePlan = {}): number =>
     restoreRevisionOffset({ ...header, revision, compactedRevision: 0 }, atMs, { ...plan, shortRevisions: true });

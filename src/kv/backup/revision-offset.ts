@@ -18,7 +18,7 @@ import type { RestorePlan } from './types.js';
  * the result would be too large.
  */
 export function restoreRevisionOffset(
-  saved: SavedState,
+  saved: SavedState & { readonly savedMs?: number },
   wallTimeMs: number,
   { revision: pastRevision, newestRevision = 0, shortRevisions = false }: RestorePlan,
   issuedRevision?: Revision,
@@ -28,24 +28,40 @@ export function restoreRevisionOffset(
   const aboveIssued =
     issuedRevision === undefined ? 0 : revisionMarginMin + roundUpToBumpUnit(issuedRevision - saved.compactedRevision);
   // Clients have seen the revisions after a past moment, so these must not be issued again.
-  const aboveNewest = revisionMarginMin + roundUpToBumpUnit(Math.max(newestRevision, saved.revision) - revision);
+  const newest = Math.max(newestRevision, saved.revision);
+  const toNewest = roundUpToBumpUnit(newest - revision);
+  const { savedMs = Infinity } = saved;
+  // A cluster that was restored a moment ago is just below the clock's revision. The full margin would put its successor
+  // above it, where later restores issue the same revisions again. The history only has to clear the newest revision.
+  const aboveLost = followsClockRule({ revision: newest, savedMs }, wallTimeMs, shortRevisions)
+    ? Math.max(
+        marginAfterLoss(0, wallTimeMs) - Math.floor(revision / revisionBumpUnit) * revisionBumpUnit,
+        toNewest + Math.min(revisionMarginMin, roundUpToBumpUnit(revision - saved.compactedRevision + 1)),
+      )
+    : Math.max(marginAfterLoss(revision, wallTimeMs), toNewest + revisionMarginMin);
   const keepsRevisions = saved.keepsRevisions === true && pastRevision === undefined;
-  const offset = keepsRevisions ? 0 : Math.max(aboveIssued, aboveNewest, marginAfterLoss(revision, wallTimeMs));
+  const offset = keepsRevisions ? 0 : Math.max(aboveIssued, aboveLost);
   if (shortRevisions) checkShortRevision(revision + offset);
   return offset;
 }
 
+interface SavedRevision {
+  readonly revision: Revision;
+  readonly savedMs: number;
+}
+
+/** Whether the clock alone puts a restore at `wallTimeMs` above the cluster that saved this backup. */
+export function isBelowClockRule(saved: SavedRevision, wallTimeMs: number, shortRevisions = false): boolean {
+  const marginAfterLoss = shortRevisions ? shortRevisionMarginAfterLoss : revisionMarginAfterLoss;
+  return followsClockRule(saved, wallTimeMs, shortRevisions) && saved.revision < marginAfterLoss(0, wallTimeMs);
+}
+
 /**
- * Whether the clock alone puts a restore at `wallTimeMs` above the cluster that saved this backup. That holds if the
- * cluster was no further than a restore at the time of its backup would have been, because it writes more slowly than
- * the clock counts.
+ * Whether the cluster was no further than a restore at the time of its backup would have been, and the clock has not
+ * gone back since. The clock then bounds its later revisions too, because a cluster writes more slowly than it counts.
  */
-export function isBelowClockRule(
-  { revision, savedMs }: { readonly revision: Revision; readonly savedMs: number },
-  wallTimeMs: number,
-  shortRevisions = false,
-): boolean {
+function followsClockRule({ revision, savedMs }: SavedRevision, wallTimeMs: number, shortRevisions: boolean): boolean {
   const marginAfterLoss = shortRevisions ? shortRevisionMarginAfterLoss : revisionMarginAfterLoss;
   const wasWithinRule = revision < marginAfterLoss(0, savedMs) + revisionBumpUnit;
-  return wasWithinRule && savedMs <= wallTimeMs && revision < marginAfterLoss(0, wallTimeMs);
+  return wasWithinRule && savedMs <= wallTimeMs;
 }
