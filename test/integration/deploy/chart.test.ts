@@ -77,6 +77,12 @@ describeWithProgram('helm', 'the chart', (helm) => {
     expect(statefulSetOf(denying).template).toEqual(statefulSetOf(plain).template);
   });
 
+  test('lets an extra flag replace one of its own, because kvorum refuses a repeated option', async () => {
+    const extraArgs = ['--log-level', 'debug'];
+    const { args = [] } = statefulSetOf(await render(helm, { extraArgs })).template.spec.containers[0] ?? {};
+    expect([args.filter((arg) => arg.startsWith('--log-level')), args.slice(-2)]).toEqual([['--log-level'], extraArgs]);
+  });
+
   test('passes a moment to the restore', async () => {
     const restore = { volume: 'backups', file: 'hourly', extraArgs: ['--time=2026-01-30T14:07:00+01:00'] };
     const manifests = await render(helm, { restore, extraVolumes: [{ name: 'backups', emptyDir: {} }] });

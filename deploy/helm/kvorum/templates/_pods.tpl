@@ -134,3 +134,13 @@ securityContext:
     {{- end }}
     {{- if .Values.tls.enabled }}{{ include "kvorum.clientMounts" . | nindent 4 }}{{ end }}
 {{- end -}}
+
+{{/* The chart's own flags and the extra ones, as a list. kvorum refuses a repeated option, so an extra one replaces the chart's. */}}
+{{- define "kvorum.flags" -}}
+{{- $extra := .extra | default list -}}
+{{- $replaced := list -}}
+{{- range $extra }}{{ $replaced = append $replaced (toString . | splitList "=" | first) }}{{ end -}}
+{{- $flags := list -}}
+{{- range .own }}{{ if not (has (splitList "=" . | first) $replaced) }}{{ $flags = append $flags . }}{{ end }}{{ end -}}
+{{- concat $flags $extra | toYaml -}}
+{{- end -}}

@@ -1,6 +1,12 @@
 {{- include "kvorum.validate" . -}}
 {{- $name := include "kvorum.name" . -}}
 {{- $anyHost := ternary "[::]" "0.0.0.0" (eq .Values.ipv6 true) -}}
+{{- $flags := list "--cluster=/etc/kvorum/config/cluster.json" "--node=$(KVORUM_NODE)" "--data-dir=$(KVORUM_DATA_DIR)" -}}
+{{- $flags = append $flags (printf "--listen=%s:%d" $anyHost (int .Values.ports.api)) -}}
+{{- $flags = append $flags (printf "--health=%s:%d" $anyHost (int .Values.ports.health)) -}}
+{{- $flags = concat $flags (list "--join-token-file=/etc/kvorum/join/$(KVORUM_NODE)" (printf "--log-level=%s" .Values.logLevel)) -}}
+{{- if include "kvorum.accessSecret" . }}{{ $flags = append $flags "--initial-access=/etc/kvorum/access/access.yaml" }}{{ end -}}
+{{- if .Values.insecure }}{{ $flags = append $flags "--insecure" }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -70,20 +76,7 @@ spec:
           {{- include "kvorum.containerSettings" . | nindent 10 }}
           args:
             - start
-            - --cluster=/etc/kvorum/config/cluster.json
-            - --node=$(KVORUM_NODE)
-            - --data-dir=$(KVORUM_DATA_DIR)
-            - --listen={{ $anyHost }}:{{ int .Values.ports.api }}
-            - --health={{ $anyHost }}:{{ int .Values.ports.health }}
-            - --join-token-file=/etc/kvorum/join/$(KVORUM_NODE)
-            - --log-level={{ .Values.logLevel }}
-            {{- if include "kvorum.accessSecret" . }}
-            - --initial-access=/etc/kvorum/access/access.yaml
-            {{- end }}
-            {{- if .Values.insecure }}
-            - --insecure
-            {{- end }}
-            {{- with .Values.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- include "kvorum.flags" (dict "own" $flags "extra" .Values.extraArgs) | nindent 12 }}
           env:
             {{- include "kvorum.nodeEnv" . | nindent 12 }}
             # The variables below serve commands under kubectl exec. A join also uses the certificate.
