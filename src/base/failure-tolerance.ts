@@ -1,4 +1,4 @@
-// Computes how many voters a cluster can lose when some of them cannot reach each other.
+// Computes a majority, and how many voters a cluster can lose when some of them cannot reach each other.
 
 import type { NodeId } from './env.js';
 
@@ -48,4 +48,9 @@ export function findMissingLinks(
 
 export function describeLink([one, other]: MissingLink): string {
   return `the link between ${one} and ${other}`;
+}
+
+/** The majority of this many members. */
+export function majorityOf(memberCount: number): number {
+  return Math.floor(memberCount / 2) + 1;
 }

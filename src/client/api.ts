@@ -317,7 +317,7 @@ export interface Transactions {
   batch(steps: readonly WriteStep[], options?: WriteOptions): Promise<BatchResult>;
 }
 
-/** Access to past revisions. By default the cluster retains one hour of history. */
+/** Access to past revisions. By default the cluster retains 75 minutes of history. */
 export interface History {
   /**
    * Returns all changes of a key that are still in history, newest first. Earlier ones were compacted unless the

@@ -13,7 +13,7 @@ import { Gateway } from '../gateway/gateway.js';
 export interface InitialAccessOptions {
   /**
    * Enables access control with exactly these users and roles before the first request, if this start founds or
-   * restores the cluster. It has no effect on an existing member. Give every node the same. Founding takes at most 56 KiB
+   * restores the cluster. A member of an existing cluster stops with `CONFIG` if access control was never on. Give every node the same. Founding takes at most 56 KiB
    * when encoded, about 250 users with a role and a token each.
    */
   readonly initialAccess?: InitialAccess | undefined;

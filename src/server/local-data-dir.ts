@@ -1,8 +1,9 @@
 // Read-only access to a local node's data directory for CLI commands. The node may be running.
 
+import { statSync } from 'node:fs';
 import { KvorumError } from '../base/errors.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
-import { AccessControlMarker } from '../storage/data-dir/access-marker.js';
+import { hasAnonymousClientsMarker } from '../storage/data-dir/anonymous-marker.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
 import type { Member } from '../wire/clients/responses.js';
@@ -11,6 +12,7 @@ import { loggedAddresses, computeAddressState } from './cluster/address-record.j
 import { resolveAddress, type AddressChoice } from './cluster/address-rule.js';
 import { readClusterRecord } from './cluster/cluster-record.js';
 import { readLocalMember, type LocalMember } from './lifecycle/join.js';
+import { readStartRecord } from './lifecycle/start-record.js';
 import { systemClock, systemEntropy } from './platform.js';
 import { createJoinToken, tokenTtl } from './members/token.js';
 
@@ -41,14 +43,26 @@ export function checkNotMemberDirectoryAt(dataDirectory: string): void {
   checkNotMemberDirectory(readOnlyDisk(new NodeDisk(dataDirectory)));
 }
 
-/** Throws `CONFIG` if the directory was restored without initial access, and its node has not started yet. */
-export function checkRestoredWithAccessAt(dataDirectory: string): void {
+/**
+ * The cluster file that the member in this directory last ran with. Throws `CONFIG` if that file is gone, or if the
+ * member needs one and does not know which.
+ */
+export function findClusterFileAt(
+  dataDirectory: string,
+  { record }: LocalMember,
+  mayDrop: boolean,
+): string | undefined {
   const disk = new NodeDisk(dataDirectory);
-  const record = readClusterRecord(disk);
-  if (record?.state !== 'forming' || record.admittedNodes === undefined || new AccessControlMarker(disk).isSet) return;
+  const start = readStartRecord(disk);
+  const path = start?.clusterFile;
+  if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile() === true) return path;
+  // Without a record, the marker still shows whether the last run required certificates.
+  const hadTls = start === undefined && record.state === 'formed' && !hasAnonymousClientsMarker(disk);
+  if (mayDrop || (path === undefined && !hadTls)) return undefined;
+  const cause = path === undefined ? 'TLS' : `the cluster file ${path}, which is gone`;
   throw new KvorumError(
     'CONFIG',
-    `${dataDirectory} was restored without --initial-access: empty it and restore again with that option, or start without it`,
+    `this node last ran with ${cause}: give its cluster file with --cluster, or start it once with --drop-settings to use the default settings`,
   );
 }
 

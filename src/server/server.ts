@@ -20,7 +20,8 @@ import { scrubTopic } from '../wire/clients/scrubs.js';
 import type { LocalStatus } from '../wire/clients/status.js';
 import { isNodeId, nodeIdRuleText } from '../wire/node-id.js';
 import { encodeInitialAccess } from '../wire/commands/access.js';
-import { checkFitsBootstrap, checkInitialAccess, denyAccessUntilMember } from './access/initial-access.js';
+import { checkFitsBootstrap, checkInitialAccess } from './access/initial-access.js';
+import { denyAccessUntilConfirmed } from './access/never-open.js';
 import { createJwtVerifier, type JwtVerifier } from './access/jwt-verifier.js';
 import { createPasswordHasher } from './access/low-priority-hasher.js';
 import { findAddressProblem } from './config/address.js';
@@ -43,8 +44,11 @@ import { computeAddressState, saveAddressState } from './cluster/address-record.
 import { readClusterRecord, type ClusterRecord } from './cluster/cluster-record.js';
 import { ClusterView } from './cluster/cluster-view.js';
 import { findOwnEtcdEndpoint } from './cluster/etcd-addresses.js';
+import { JoinAddressCheck } from './cluster/join-addresses.js';
 import { createOtherClusterDetector } from './cluster/node-other-clusters.js';
 import { joinCluster, readLocalMember, type JoinOptions } from './lifecycle/join.js';
+import { checkKeepsSettings, saveStartRecord } from './lifecycle/start-record.js';
+import { checkWorkingDirectory, recordWorkingDirectory } from './lifecycle/working-directory.js';
 import { AnonymousLeaseRevoker } from './access/anonymous-leases.js';
 import { AuditLog } from './observability/audit-log.js';
 import { openAuditOutput } from './observability/audit-output.js';
@@ -74,7 +78,10 @@ export interface ServerOptions {
    * `{ members, node }` built by hand.
    */
   readonly cluster: ClusterOptions;
-  /** This node's data directory, created if missing. Only one process can use it at a time. */
+  /**
+   * This node's data directory, created if missing. Only one process can use it at a time. Make it absolute unless
+   * `cluster` comes from `loadClusterFile`: only then does the node notice that the working directory has changed.
+   */
   readonly dataDirectory: string;
   /** The host:port to bind. Default: the member's `listen` in the cluster file, or else its address. */
   readonly listen?: string;
@@ -100,8 +107,20 @@ export interface ServerOptions {
   /** Joins an existing cluster. Ignored if the data directory already belongs to a member. */
   readonly join?: JoinOptions | undefined;
   /**
-   * A backup to restore. It starts a new cluster with this node as the only voter, which then adds the other
-   * members of `cluster`. The start rejects with `CONFIG` if the data directory belongs to a member or
+   * The addresses (host:port) through which the node was told to join. A member stops with `IDENTITY` if another cluster
+   * responds at one of them soon after the start.
+   */
+  readonly joinAddresses?: readonly string[] | undefined;
+  /**
+   * Lets a member start without the TLS, scheduled backups, audit log or longer history of its last start. Default: the
+   * start rejects with `CONFIG`, unless the setting was removed from the same cluster file.
+   */
+  readonly dropSettings?: boolean | undefined;
+  /** Only for `kvorum start`: the node was given initial access, whose file a member does not read. @internal */
+  readonly hasInitialAccess?: boolean | undefined;
+  /**
+   * A backup to restore. It starts a new cluster, which adds the other members of `cluster`, and accepts writes
+   * once a majority has the data. The start rejects with `CONFIG` if the data directory belongs to a member or
    * `nodeId` is not the smallest id in `cluster`.
    */
   readonly restore?: AsyncIterable<Uint8Array> | undefined;
@@ -220,6 +239,7 @@ export async function startNode(
   const options: ResolvedOptions = {
     ...given,
     accessChanges,
+    hasInitialAccess: accessChanges !== undefined || given.hasInitialAccess,
     priority: resolvePriority(given),
     cluster: withClusterDefaults(given.cluster),
   };
@@ -228,6 +248,8 @@ export async function startNode(
   // Check this first, because taking the lock writes to the directory.
   rejectLegacyDirectory(options.dataDirectory);
   if (options.restore !== undefined) checkMayRestore(nodeId, cluster.members);
+  if ((options.restore ?? options.join) === undefined)
+    checkWorkingDirectory(options.dataDirectory, nodeId, cluster.file);
   // Reject invalid settings before anything is opened.
   await checkBackupSchedule(options.backup, cluster.backup);
   if (accessChanges !== undefined) checkInitialAccess(accessChanges, cluster);
@@ -340,7 +362,7 @@ async function startInDirectory(
   shed = () => network.freeDescriptors();
   const { promise: ended, resolve: onStopped } = Promise.withResolvers<Error | undefined>();
   const checks = createBackgroundChecks(options, member, listeners, directory, () => node, report);
-  const { scrubber, pendingRepair, otherClusters, limitMonitor } = checks;
+  const { scrubber, pendingRepair, otherClusters, joinAddresses, limitMonitor } = checks;
   const node: ServerNode = new ServerNode({
     env: { ...systemEnv, disk: applyDiskWrappers(directory, options), network, report: logs.log.report },
     events,
@@ -371,7 +393,7 @@ async function startInDirectory(
   network.setHandler(node.networkHandler);
   const listening = otherClusters.checkBeforeStart(config.raft.electionTimeoutMsMin).then(() => listeners.listen());
   await listening.catch((error: unknown) => abortStart(error, close, report));
-  for (const each of [node, otherClusters, scrubber, backups, limitMonitor]) each?.start();
+  for (const each of [node, otherClusters, joinAddresses, scrubber, backups, limitMonitor]) each?.start();
   jwtVerifier?.start(env.timers);
   const stopped = ended.then((error) => closeAndFlushLogs(error, close, logs));
   report({ kind: 'nodeStarted', address, listen: listenAddress, dataDirectory });
@@ -399,6 +421,7 @@ function staticNodeOptions(
   | 'clusterName'
   | 'certificateClusterName'
   | 'initialAccess'
+  | 'hasInitialAccess'
   | 'formatSupport'
   | 'version'
   | 'pid'
@@ -416,6 +439,7 @@ function staticNodeOptions(
     clusterName: cluster.name,
     certificateClusterName: cluster.tls?.cluster,
     initialAccess: accessChanges && encodeInitialAccess(accessChanges),
+    hasInitialAccess: options.hasInitialAccess,
     formatSupport: currentFormatSupport,
     version: packageVersion,
     pid: process.pid,
@@ -440,7 +464,7 @@ function findings(
 
 /** The background checks of the node's data, its members' addresses and its limits. */
 function createBackgroundChecks(
-  { dataDirectory, cluster, ignoreRestoredCluster = false }: ResolvedOptions,
+  { dataDirectory, cluster, ignoreRestoredCluster = false, joinAddresses = [] }: ResolvedOptions,
   { view, record }: PreparedMember,
   { network }: Listeners,
   { disk }: DataDir,
@@ -451,6 +475,13 @@ function createBackgroundChecks(
   return {
     ...createNodeScrubber({ ...shared, dataDirectory, config: cluster.node }),
     otherClusters: createOtherClusterDetector({ ...shared, record, ignoresRestoredCluster: ignoreRestoredCluster }),
+    joinAddresses: new JoinAddressCheck({
+      timers: systemTimers,
+      addresses: joinAddresses,
+      lineage: record?.bootstrap,
+      fetchPage: shared.fetchPage,
+      fail: (error) => node().abort(error),
+    }),
     limitMonitor: createLimitMonitor(node, network, cluster.node.limits.streamsMax, report),
   };
 }
@@ -652,31 +683,25 @@ interface PreparedMember {
 /** Restores or joins if requested, and adopts the cluster file's addresses. Closes the directory on failure. */
 async function prepareMember(
   directory: DataDir,
-  {
-    nodeId: name,
-    join,
-    restore: backup,
-    restorePlan,
-    acceptDataLoss,
-    accessChanges,
-    cluster,
-    addresses,
-    clientProxies,
-  }: ResolvedOptions,
+  options: ResolvedOptions,
   address: string,
   report: EventReporter<NodeEvent>,
 ): Promise<PreparedMember> {
   const { disk, stores } = directory;
+  const { nodeId: name, join, restore: backup, restorePlan, acceptDataLoss, accessChanges } = options;
+  const { cluster, addresses, clientProxies } = options;
   try {
-    const state = computeAddressState(
-      disk,
-      // A restore refuses the directory of a member, which is the more useful error.
-      backup === undefined ? readLocalMember(disk)?.record : undefined,
-      cluster.fileMembers ?? cluster.members,
-      addresses,
-      address,
-    );
-    if (accessChanges !== undefined) denyAccessUntilMember(disk);
+    const before = readLocalMember(disk);
+    // A restore refuses the directory of a member, which is the more useful error.
+    const record = backup === undefined ? before?.record : undefined;
+    const state = computeAddressState(disk, record, cluster.fileMembers ?? cluster.members, addresses, address);
+    // A start on another node's directory fails later, and must change nothing in it.
+    if (before === undefined || (before.name === name && backup === undefined)) {
+      if (before !== undefined) checkKeepsSettings(disk, options);
+      if (options.hasInitialAccess === true) denyAccessUntilConfirmed(disk);
+      saveStartRecord(disk, options);
+      recordWorkingDirectory(options.dataDirectory, name, cluster.file);
+    }
     if (backup !== undefined) {
       const otherMemberIds = cluster.members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== name);
       const leasedKeyCounts = await restoreNode({

@@ -10,6 +10,7 @@ import type { AccessControlMarker } from '../storage/data-dir/access-marker.js';
 import type { AccessObserver } from './access/authorizer.js';
 import { AccessGate, type AccessGateOptions } from './access/gate.js';
 import { Logins } from './access/logins.js';
+import { stopIfNeverEnabled } from './access/never-open.js';
 import { threadPoolHasher, type PasswordHasher } from './access/password-hashers.js';
 import type { JwtAuthenticator } from './access/tokens.js';
 import { Backups } from './backup/backups.js';
@@ -38,6 +39,8 @@ export interface ServicesOptions {
   /** Receives the decisions of access control. */
   readonly accessObserver?: AccessObserver | undefined;
   readonly extendLogins?: AccessGateOptions['extendLogins'];
+  /** Stops the node if its cluster's access control was never on. */
+  readonly hasInitialAccess?: boolean | undefined;
   /** Verifies JWTs. Without it they are refused. */
   readonly jwtAuthenticator?: JwtAuthenticator | undefined;
   /** Default: scrypt on the thread pool. */
@@ -180,7 +183,7 @@ export class Services implements ReplicaServices {
 
 function createAccessGate(
   { context, readBarrier }: ReplicaHandle,
-  { certificateClusterName, accessObserver, extendLogins, jwtAuthenticator }: ServicesOptions,
+  { certificateClusterName, accessObserver, extendLogins, jwtAuthenticator, hasInitialAccess }: ServicesOptions,
   accessMarker: AccessControlMarker,
   serve: AccessGateOptions['serve'],
 ): AccessGate {
@@ -195,6 +198,7 @@ function createAccessGate(
     jwtAuthenticator,
     accessMarker,
     observer: accessObserver,
+    onTableConfirmed: hasInitialAccess === true ? () => stopIfNeverEnabled(context) : undefined,
     extendLogins,
     mayHaveMissedAccessEnable: () => raft.isCatchingUp && context.formatLevel >= accessControlLevel,
     isLaggingLeader: () =>

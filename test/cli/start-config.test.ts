@@ -50,13 +50,13 @@ describe('a join that is retried with another address', () => {
         done.push(`move ${id} ${address}`);
       },
     };
-    await correctMemberAddress({
+    const isOwnCluster = await correctMemberAddress({
       client: { members, status: async () => ({ clusterId: 'c' }) },
       server: { address: 'new:1', status: () => ({ clusterId, nodeId: 'n2', appliedIndex }) },
       options: { timeoutMs: 1_000, signal },
       report: (line: string) => done.push(line),
     } as unknown as AddressCorrectionContext);
-    return done;
+    return isOwnCluster ? done : [...done, 'another cluster'];
   }
 
   test.each(['newcomer', 'learner'])('moves a %s that has never received the log', async (role) => {
@@ -68,8 +68,8 @@ describe('a join that is retried with another address', () => {
     expect(await retry({ role: 'voter' })).toEqual([]);
   });
 
-  test('changes nothing in another cluster, and warns', async () => {
-    expect(await retry({ clusterId: 'other' })).toEqual([expect.stringContaining('--join was ignored')]);
+  test('changes nothing in another cluster', async () => {
+    expect(await retry({ clusterId: 'other' })).toEqual(['another cluster']);
   });
 
   test('prints why the address is rejected', async () => {

@@ -63,7 +63,7 @@ test('the commands of docs/operations/membership.md replace, grow, shrink, move 
   const environment = { KVORUM_ENDPOINTS: endpoints.join() };
   for (const line of blocksOf(page, 'sh').flatMap((block) => block.trim().split('\n'))) {
     const args = line
-      .replace('TOKEN', token)
+      .replace('KVORUM_JOIN_TOKEN=TOKEN ', '')
       .replace('/var/lib/kvorum', directory)
       .replace(/(\w+)\.example:7401/g, (_, name: string) => addressOf.get(name) ?? '')
       .split(' ');
@@ -74,7 +74,9 @@ test('the commands of docs/operations/membership.md replace, grow, shrink, move 
     const step = around[`${what} ${name}${nodes.has(name) && name === 'n4' ? ' again' : ''}`];
     await step?.before?.();
     if (isStart) {
-      const node = startCommand(args.slice(1, -1));
+      const node = startCommand(args.slice(1, -1), {
+        environment: line.startsWith('KVORUM_JOIN_TOKEN=') ? { KVORUM_JOIN_TOKEN: token } : {},
+      });
       nodes.set(name, node);
       await untilPrints(node, /listens on/);
     } else {

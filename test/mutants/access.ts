@@ -253,7 +253,7 @@ const rows: readonly Row[] = [
     'a restarted node forgets that access control was on',
     'restart',
     gate,
-    'accessMarker.update(this.isEnabled)',
+    'accessMarker.update(this.isEnabled, this.options.table.state.isEnabled)',
     'accessMarker.update(false)',
   ],
   [

@@ -51,9 +51,9 @@ export const credentialMutants: readonly Mutant[] = [
     },
     edits: [
       {
-        file: 'server/access/initial-access.ts',
-        find: 'readClusterRecord(disk) === undefined',
-        replace: 'readClusterRecord(disk) !== undefined',
+        file: 'server/access/never-open.ts',
+        find: 'writeAccessMarker(disk);',
+        replace: '',
       },
     ],
   },

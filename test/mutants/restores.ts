@@ -40,6 +40,21 @@ export const restoreMutants: readonly Mutant[] = [
     edits: [{ file: offset, find: 'Math.max(aboveIssued,', replace: 'Math.max(0,' }],
   },
   {
+    id: 'BRq1',
+    name: 'a restored cluster acknowledges a write that only its first node holds',
+    test: {
+      file: 'test/server/api/restore-quorum.slow.test.ts',
+      name: 'of 3 listed members, a majority must hold each write',
+    },
+    edits: [
+      {
+        file: 'server/api/restore-quorum.ts',
+        find: 'this.copiesMin > 1 || this.heldResponses.length > 0',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     id: 'BRp1',
     name: 'a restore to a past moment reuses the revisions of later backups',
     test: pastMoment('continues above the newest revision of all backups, also from a migration backup'),

@@ -6,6 +6,7 @@ import { checkMayRestore } from '../../server/backup/restore-node.js';
 import { restoreOffline } from '../../server/backup/restore-offline.js';
 import { describeLeasedKeys } from '../../server/backup/restore-summary.js';
 import { loadClusterFile } from '../../server/config/cluster-file.js';
+import { recordWorkingDirectory } from '../../server/lifecycle/working-directory.js';
 import { checkNotMemberDirectoryAt } from '../../server/local-data-dir.js';
 import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
@@ -44,7 +45,8 @@ export async function runRestore(
   const { path, backup, plan } = source;
   const otherMemberIds = cluster.members.filter((member) => member !== own).map((member) => member.nodeId);
   const options = { nodeId, address: own.address, otherMemberIds, backup, acceptDataLoss, initialAccess, plan };
-  const leasedKeyCounts = await restoreOffline(dataDir, options).finally(() => backup.close());
+  const leasedKeyCounts = await restoreOffline(dataDir, cluster, options).finally(() => backup.close());
+  recordWorkingDirectory(dataDir, nodeId, cluster.file);
   if (once !== undefined) await recordRestore(once);
   printMessage(`restored ${path} into ${dataDir}: start ${nodeId} without --restore, and the other nodes empty`);
   printMessage(describeLeasedKeys(leasedKeyCounts));

@@ -122,9 +122,8 @@ function quorumLines(status: ClusterStatus): string[] {
     ids.map((id) => (unavailable.includes(id) ? `${id} (unavailable)` : id)).join(', ') || 'none';
   const lines = [`voters: ${list(voters)}`, `learners: ${list(learners)}`, `failures tolerated: ${failuresTolerated}`];
   if (notJoined.length > 0) lines.push(`not joined since the restore: ${notJoined.join(', ')}`);
-  if (voters.length === 1 && learners.length + notJoined.length > 0) {
+  else if (voters.length === 1 && learners.length > 0)
     lines.push(`warning: ${voters.join()} is the only voter, so an acknowledged write may exist only on its disk`);
-  }
   return lines;
 }
 

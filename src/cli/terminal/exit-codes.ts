@@ -70,7 +70,7 @@ export const exitCodeDescriptions: Readonly<Record<ExitKind, string>> = {
   programFailed:
     '`chaos`: your command, service or check failed or hung, or neither the command nor any service connected; no guarantee of kvorum was violated',
   superseded:
-    '`start`: a cluster restored from this one runs at a member address; keep the data, and do not restart the node',
+    '`start`: a cluster restored from this one runs at a member address, or another one at a `--join` address; keep the data, and do not restart the node',
   keysKept:
     '`revert`, `undo`, `log untrim`: it completed, but left the listed keys or streams as they are, because they changed later, are in use or had a lease',
   interrupted: 'interrupted by Ctrl-C',

@@ -14,6 +14,8 @@ export interface FreshnessGuardOptions {
   readonly timers: NodeTimers;
   readonly readBarrier: Pick<ReadBarrier, 'await'>;
   readonly electionTimeoutMs: Millis;
+  /** Called after each round, before anything is served from the confirmed table. It may halt the replica. */
+  readonly onTableConfirmed?: (() => void) | undefined;
 }
 
 /** `isConfirmed`: the table includes every change that was committed before the wait began. */
@@ -66,7 +68,7 @@ export class FreshnessGuard {
     this.waiters.add(waiter);
     this.waitingBytes += bytes;
     waiter.cancel = readBarrier.await((beganMs) => {
-      this.confirmedAsOfMs = Math.max(this.confirmedAsOfMs, beganMs);
+      this.confirm(beganMs);
       this.finish(waiter, true);
     });
   }
@@ -79,7 +81,7 @@ export class FreshnessGuard {
     this.isRenewing = true;
     this.options.readBarrier.await((beganMs) => {
       this.isRenewing = false;
-      this.confirmedAsOfMs = Math.max(this.confirmedAsOfMs, beganMs);
+      this.confirm(beganMs);
     });
   }
 
@@ -90,6 +92,11 @@ export class FreshnessGuard {
 
   private get ageMs(): Millis {
     return this.options.clock.nowMs() - this.confirmedAsOfMs;
+  }
+
+  private confirm(beganMs: Millis): void {
+    this.options.onTableConfirmed?.();
+    if (!this.isHalted) this.confirmedAsOfMs = Math.max(this.confirmedAsOfMs, beganMs);
   }
 
   private finish(waiter: Waiter, isConfirmed: boolean): void {

@@ -211,7 +211,7 @@ export class AccessGate implements AccessChecks {
   }
 
   private updateAccessMarker(): void {
-    this.options.accessMarker.update(this.isEnabled);
+    this.options.accessMarker.update(this.isEnabled, this.options.table.state.isEnabled);
   }
 
   private get needsFreshTable(): boolean {

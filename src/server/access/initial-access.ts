@@ -1,16 +1,13 @@
 // Prepares a node of a cluster that starts closed. The founder puts the users, roles and tokens into the bootstrap
 // entry, and a restore puts them into the store, so the cluster has no state in which access control is off.
 
-import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { Hash64 } from '../../base/hash.js';
 import { accessLimits, rootRole, type AccessChange } from '../../kv/access/model.js';
 import { initializeAccess } from '../../kv/operations/access/initialize.js';
 import { AccessTable } from '../../kv/tables/access.js';
-import { writeAccessMarker } from '../../storage/data-dir/access-marker.js';
 import { encodeInitialAccess } from '../../wire/commands/access.js';
 import { entryLimits } from '../../wire/limits.js';
-import { readClusterRecord } from '../cluster/cluster-record.js';
 import type { ClusterConfig } from '../config/cluster-file.js';
 
 /** Throws `CONFIG` if the changes are rejected, or leave no root user a way to authenticate. */
@@ -46,11 +43,6 @@ export function checkFitsBootstrap(
   throwInvalidAccess(
     `takes ${bytes} bytes when encoded, and the limit is ${initialAccessBytesMax}: list fewer users, and add the others with kvorum access apply`,
   );
-}
-
-/** Keeps a node that is not a member yet from serving anything until it has the cluster's access table. */
-export function denyAccessUntilMember(disk: Disk): void {
-  if (readClusterRecord(disk) === undefined) writeAccessMarker(disk);
 }
 
 function throwInvalidAccess(reason: string): never {

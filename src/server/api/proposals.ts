@@ -173,6 +173,11 @@ export class Proposals {
     this.options.onCommitted?.(index);
   }
 
+  /** Whether writes wait for the entry at this index. */
+  isInFlight(index: LogIndex): boolean {
+    return this.inFlightByIndex.get(index) !== undefined;
+  }
+
   /** The batch of an entry that this node proposed, which saves decoding the entry. */
   findBatch(index: LogIndex, term: Term): ProposalBatch | undefined {
     const found = this.inFlightByIndex.get(index);

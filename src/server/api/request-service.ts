@@ -14,6 +14,7 @@ import { checkCommandLevel, checkPrincipalLevel } from './level-check.js';
 import { Proposals } from './proposals.js';
 import { Reads } from './reads.js';
 import { Requests, type RequestsOptions } from './requests.js';
+import { RestoreQuorum } from './restore-quorum.js';
 import { SessionLimiter } from './session-limiter.js';
 import { SlowRequests } from './slow-requests.js';
 import { StatusRequests } from './status-requests.js';
@@ -36,6 +37,7 @@ export class RequestService {
   readonly requests: Requests;
   readonly proposals: Proposals;
   readonly reads: Reads;
+  readonly restoreQuorum: RestoreQuorum;
   private readonly replica: ReplicaHandle;
   private readonly statusRequests: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
@@ -53,6 +55,7 @@ export class RequestService {
     const { requestClock, report } = env;
     const thresholdMs = config.limits.slowRequestMs === 0 ? Infinity : config.limits.slowRequestMs;
     if (requestClock !== undefined) this.slowRequests = new SlowRequests({ clock: requestClock, thresholdMs, report });
+    this.restoreQuorum = new RestoreQuorum(context);
     this.writeWaits = new WriteWaits('leader', report);
     this.proposals = new Proposals({
       limits: config.limits,
@@ -114,6 +117,7 @@ export class RequestService {
   onHeartbeat(): void {
     const nowMs = this.replica.context.env.clock.nowMs();
     this.requests.writeFailures.countStalled(nowMs, this.proposals);
+    this.restoreQuorum.releaseResponses();
   }
 
   /**
@@ -130,10 +134,11 @@ export class RequestService {
   }
 
   onEntryApplied(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    this.proposals.onEntryApplied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
+    if (this.restoreQuorum.holdsResponses && this.proposals.isInFlight(index))
+      this.restoreQuorum.hold(index, () => this.respondToWrites(index, term, results));
+    else this.respondToWrites(index, term, results);
     this.formatUpgrade.onEntryApplied(index, term);
     this.slowRequests?.onEntryApplied(index);
-    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
   }
 
   onLogIdle(): void {
@@ -148,7 +153,13 @@ export class RequestService {
   /** Fails all pending writes. Only the next leader will know their outcome. */
   dropWrites(): void {
     this.slowRequests?.onWritesDropped();
+    this.restoreQuorum.dropResponses();
     this.proposals.dropAll((write, sent) => this.requests.failLostLeadership(write, sent));
+  }
+
+  private respondToWrites(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
+    this.proposals.onEntryApplied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
+    if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
   }
 
   private propose(): void {
@@ -178,6 +189,7 @@ export class RequestService {
     // terms.
     const isNewest = stateMachine.appliedTerm === raft.currentTerm;
     return (
+      this.restoreQuorum.checkWrite() ??
       checkCommandLevel(command, formatLevel, isNewest, formatSupport) ??
       checkPrincipalLevel(caller, formatLevel, isNewest, formatSupport) ??
       this.checkSpace(command, isNewest)

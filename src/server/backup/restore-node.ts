@@ -8,6 +8,7 @@
 import { toHex } from '../../base/bytes.js';
 import type { Disk, Entropy, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { majorityOf } from '../../base/failure-tolerance.js';
 import type { LeasedKeyCounts } from '../../kv/backup/types.js';
 import { currentFormatSupport } from '../../kv/format-level.js';
 import type { StoreManager } from '../../kv/store.js';
@@ -91,7 +92,8 @@ export async function restoreNode(options: RestoreNodeOptions): Promise<LeasedKe
   const bootstrap = { clusterId, members: [{ nodeId, instanceId, address }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
   if (options.initialAccess !== undefined) writeAccessMarker(disk);
-  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: otherMemberIds });
+  const copiesMin = majorityOf(1 + otherMemberIds.length);
+  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes: otherMemberIds, copiesMin });
   unmarkRestore(disk);
   return leasedKeyCounts;
 }

@@ -5,12 +5,15 @@ import { lockDataDirectory } from '../../storage/data-dir/lock.js';
 import { makePrivateDirectory } from '../../storage/data-dir/permissions.js';
 import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { LevelStoreManager } from '../../storage/leveldb/stores.js';
+import type { ClusterConfig } from '../config/cluster-file.js';
+import { saveStartRecord } from '../lifecycle/start-record.js';
 import { systemEntropy } from '../platform.js';
-import { restoreNode, type RestoreNodeOptions } from './restore-node.js';
+import { checkNotMemberDirectory, restoreNode, type RestoreNodeOptions } from './restore-node.js';
 
 /** Rejects as `restoreNode` does, or if another process uses the directory. */
 export async function restoreOffline(
   dataDirectory: string,
+  cluster: ClusterConfig,
   options: Omit<RestoreNodeOptions, 'disk' | 'stores' | 'entropy'>,
 ): Promise<LeasedKeyCounts> {
   makePrivateDirectory(dataDirectory, () => undefined);
@@ -18,6 +21,8 @@ export async function restoreOffline(
   const disk = new NodeDisk(dataDirectory);
   const stores = new LevelStoreManager(dataDirectory);
   try {
+    checkNotMemberDirectory(disk);
+    saveStartRecord(disk, { cluster });
     return await restoreNode({ ...options, disk, stores, entropy: systemEntropy });
   } finally {
     await stores.closeAll();

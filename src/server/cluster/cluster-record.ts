@@ -36,10 +36,18 @@ export interface ClusterRecord {
    * at their address.
    */
   readonly admittedNodes?: readonly NodeId[] | undefined;
+  /**
+   * On the node that restored the backup, until the voters' quorum is this large: how many members must hold a write
+   * before it is acknowledged (server/api/restore-quorum.ts).
+   */
+  readonly copiesMin?: number | undefined;
 }
 
 /** What a member knows about its cluster independently of its log. */
-export type Membership = Pick<ClusterRecord, 'bootstrap' | 'secret' | 'memberId' | 'members' | 'admittedNodes'>;
+export type Membership = Pick<
+  ClusterRecord,
+  'bootstrap' | 'secret' | 'memberId' | 'members' | 'admittedNodes' | 'copiesMin'
+>;
 
 /** What a joining node receives from the leader. */
 export interface JoinedMembership extends Membership {
@@ -63,6 +71,7 @@ interface StoredClusterRecord {
   readonly memberId?: NodeId | undefined;
   readonly members?: { readonly index: LogIndex; readonly payload: string } | undefined;
   readonly admits?: readonly NodeId[] | undefined;
+  readonly copiesMin?: number | undefined;
 }
 
 /** Returns `undefined` if there is no record. Throws `CORRUPT` if it is corrupt or has a newer format. */
@@ -73,7 +82,7 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
   if (!isStoredClusterRecord(json) || secret === undefined) {
     throw new KvorumError('CORRUPT', `${recordPath} is corrupt: restore the data directory, or replace the member`);
   }
-  const { state, formation: bootstrap, memberId, members, admits: admittedNodes } = json;
+  const { state, formation: bootstrap, memberId, members, admits: admittedNodes, copiesMin } = json;
   return {
     state,
     bootstrap,
@@ -81,6 +90,7 @@ export function readClusterRecord(disk: Disk): ClusterRecord | undefined {
     hasCurrentFile: json.namesPair === true,
     ...(memberId === undefined ? {} : { memberId }),
     ...(admittedNodes === undefined ? {} : { admittedNodes }),
+    ...(copiesMin === undefined ? {} : { copiesMin }),
     ...(members === undefined
       ? {}
       : { members: { index: members.index, payload: new Uint8Array(Buffer.from(members.payload, 'hex')) } }),
@@ -99,6 +109,7 @@ export function writeClusterRecord(disk: Disk, record: ClusterRecord & JoinedMem
     memberId,
     members: members && { index: members.index, payload: toHex(members.payload) },
     admits: record.admittedNodes,
+    copiesMin: record.copiesMin,
   };
   writeJsonFile(disk, recordPath, recordFormatVersion, { ...stored, secret: record.secret.toStoredText() });
 }
@@ -113,6 +124,7 @@ function isStoredClusterRecord(
   if (!Number.isSafeInteger(bootstrap.formatLevel)) return false;
   if (typeof (bootstrap.initialAccess ?? '') !== 'string') return false;
   if (!isStoredMembers(json['members']) || !isOptionalId(json['memberId'])) return false;
+  if (!Number.isSafeInteger(json['copiesMin'] ?? 1)) return false;
   const { admits = [] } = json;
   if (!Array.isArray(admits) || !admits.every((id) => id !== undefined && isOptionalId(id))) return false;
   return bootstrap.members.every(

@@ -44,6 +44,8 @@ export interface ClusterConfig {
   readonly members: readonly Member[];
   /** The members as the file lists them, if `kvorum start` has changed its own entry in `members`. @internal */
   readonly fileMembers?: readonly Member[];
+  /** The absolute path of the file, if the configuration was read from one. @internal */
+  readonly file?: string | undefined;
   /** The host:port that a member binds, if it differs from its advertised address. */
   readonly listenOf: ReadonlyMap<NodeId, string>;
   /** The host:port where a member serves health checks without TLS. */
@@ -230,7 +232,8 @@ export function loadClusterFile(path: string, memoryBudgetBytes?: number): Clust
     });
   }
   const base = dirname(path);
-  const config = resolveJwksPath(base, resolveBackupPath(base, parseClusterConfig(json, path, memoryBudgetBytes)));
+  const parsed = { ...parseClusterConfig(json, path, memoryBudgetBytes), file: resolve(path) };
+  const config = resolveJwksPath(base, resolveBackupPath(base, parsed));
   if (config.tls === undefined) return config;
   return { ...config, tls: { ...config.tls, folder: resolve(base, config.tls.folder) } };
 }

@@ -5,7 +5,9 @@
 
 import type { Disk, Timers } from '../../base/env.js';
 import { assertDefined } from '../../base/assert.js';
+import { majorityOf } from '../../base/failure-tolerance.js';
 import { isNoSpace } from '../../storage/disk/errno.js';
+import { decodeMembers, toRaftConfiguration } from '../../wire/commands/members.js';
 import { writeClusterRecord, type IndexedMembers, type Membership } from '../cluster/cluster-record.js';
 import { noSpacePauseMs } from './install.js';
 
@@ -31,15 +33,20 @@ export class ClusterRecordWriter {
   }
 
   /** Sets the membership that is already on disk. */
-  setMembership({ bootstrap, secret, memberId, members, admittedNodes }: Membership): void {
-    this.lastMembership = { bootstrap, secret, memberId, members, admittedNodes };
+  setMembership({ bootstrap, secret, memberId, members, admittedNodes, copiesMin }: Membership): void {
+    this.lastMembership = { bootstrap, secret, memberId, members, admittedNodes, copiesMin };
   }
 
   /** Records an applied configuration entry. */
   recordAppliedMembers(members: IndexedMembers): void {
     const { membership } = this;
     if (members.index <= (membership.members?.index ?? 0)) return;
-    this.lastMembership = { ...membership, members };
+    // Once Raft's quorum has been large enough, a smaller one is the operator's choice.
+    const { copiesMin } = membership;
+    const isQuorumTooSmall =
+      copiesMin !== undefined &&
+      majorityOf(toRaftConfiguration(decodeMembers(members.payload)).voters.length) < copiesMin;
+    this.lastMembership = { ...membership, members, copiesMin: isQuorumTooSmall ? copiesMin : undefined };
     if (!this.isWaitingForSpace) this.write();
   }
 

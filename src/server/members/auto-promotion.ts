@@ -4,6 +4,7 @@
 
 import type { Millis, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
+import { majorityOf } from '../../base/failure-tolerance.js';
 import type { ClusterMember } from '../../wire/commands/members.js';
 import { membersMax } from '../config/node-config.js';
 import { probeAppliedIndex } from './applied-probe.js';
@@ -113,7 +114,12 @@ export class AutoPromoter {
     }
     const learners = waiting.filter(({ role }) => role === 'newcomer');
     const ready = learners.filter(({ nodeId }) => this.catchUpRounds.hasCaughtUp(nodeId));
-    const nodeIds = chooseNodesToPromote(ready, raft.configuration.voters);
+    const { voters } = raft.configuration;
+    const { copiesMin = 1, admittedNodes = [] } = this.context.membership();
+    const nodeIds =
+      copiesMin > 1 && ready.every(({ replaces }) => replaces === undefined)
+        ? chooseFirstVoters(ready, voters.length, copiesMin, 1 + admittedNodes.length)
+        : chooseNodesToPromote(ready, voters);
     if (nodeIds.length > 0) this.tryPropose({ kind: 'promote', nodeIds });
   }
 
@@ -131,6 +137,22 @@ export class AutoPromoter {
       if (!KvorumError.is(error)) throw error;
     }
   }
+}
+
+/**
+ * Chooses the nodes that become voters beside the one that restored a backup. Their quorum must be a majority of the
+ * listed members, because another leader would not wait for more copies. A lone second voter would add no fault
+ * tolerance, and could take the leadership from the only node that admits the rest.
+ */
+function chooseFirstVoters(
+  ready: readonly ClusterMember[],
+  voterCount: number,
+  copiesMin: number,
+  listedCount: number,
+): NodeId[] {
+  const chosen = ready.slice(0, membersMax - voterCount).map(({ nodeId }) => nodeId);
+  const count = voterCount + chosen.length;
+  return majorityOf(count) >= copiesMin && count >= Math.min(3, listedCount) ? chosen : [];
 }
 
 /**

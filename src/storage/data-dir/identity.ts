@@ -59,6 +59,11 @@ export function openDataDirectory({ disk, entropy, nodeId, isUnassigned }: DataD
   return { nodeId, instanceId };
 }
 
+/** Whether a node has used the directory. */
+export function hasIdentity(disk: Disk): boolean {
+  return disk.existsSync(identityPath);
+}
+
 /** The directory's identity, or `undefined` if no node has used it. Throws `FORMAT`, `CORRUPT` or `DISK`. */
 export function readIdentity(disk: Disk): DirectoryIdentity | undefined {
   const fields = readJsonFile(disk, identityPath, formatVersion);

@@ -93,8 +93,7 @@ export class Membership {
     // clients refuse a cluster that reuses revisions. The margin of a restore covers the writes since the last one.
     const issuedRevision = this.restoredRevision && Math.max(this.restoredRevision, newestRevision(machines));
     world.restore(machines, backup, issuedRevision);
-    // An even number of voters would add no fault tolerance.
-    const voters = machines.length - ((machines.length + 1) % 2);
+    const voters = Math.min(machines.length, membersMax);
     const isWhole = (): boolean => machines.filter((machine) => this.isVoter(machine)).length === voters;
     await this.waitUntil(() => machines.every(isCaughtUp) && (machines.length === 1 || isWhole()));
     this.restoredRevision = newestRevision(machines);

@@ -1,11 +1,11 @@
 // Resolves the configuration of `kvorum start` from the data directory, the cluster file and the flags. A
-// node that has joined needs only its data directory.
+// node that has joined needs only its data directory, which remembers the cluster file.
 
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidArgumentError } from 'commander';
 import { KvorumError, type KvorumClient } from '../../../client/index.js';
 import type { ClusterConfig } from '../../../server/config/cluster-file.js';
+import type { LocalMember } from '../../../server/lifecycle/join.js';
 import type { RunningServer, ServerOptions } from '../../../server/server.js';
 import { showCatchUp, type CatchUpSample } from '../../terminal/catch-up.js';
 import { parseEndpoints } from '../../terminal/endpoints.js';
@@ -32,6 +32,7 @@ export interface StartConfigFlags extends JoinFlags {
   readonly address?: string;
   readonly addresses?: ServerOptions['addresses'];
   readonly dataDir?: string;
+  readonly dropSettings?: boolean;
   readonly restore?: string;
   readonly joinTokenFile?: string;
   /** Bytes. */
@@ -47,6 +48,8 @@ export interface StartConfig {
   readonly addresses: ServerOptions['addresses'];
   /** How to join. Set only while the node does not belong to a cluster. */
   readonly join: ServerOptions['join'];
+  /** The addresses of `--join`, as host:port. */
+  readonly joinAddresses: readonly string[];
   /** The join flags in effect: those given, or those derived from `--join-token-file`. */
   readonly joinFlags: JoinFlags;
 }
@@ -55,18 +58,11 @@ export interface StartConfig {
  * `signal` aborts the wait for the cluster to join. Throws `UsageError` for missing flags, `CONFIG` for an
  * invalid cluster file, or the error of an unusable data directory.
  */
-export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
-  checkFlags(flags);
-  const { readLocalMemberAt: localMemberAt, readLocalAddressAt: localAddressAt } =
-    await import('../../../server/local-data-dir.js');
-  const dataDirectory = flags.dataDir ?? (flags.node === undefined ? undefined : join('.kvorum', flags.node));
-  const known = dataDirectory === undefined ? undefined : localMemberAt(dataDirectory);
-  const name = flags.node ?? known?.name;
-  if (name === undefined || dataDirectory === undefined) {
-    throw new UsageError(
-      'cannot determine which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member; to try a local cluster, run kvorum dev',
-    );
-  }
+export async function resolveStartConfig(given: StartConfigFlags, signal: AbortSignal): Promise<StartConfig> {
+  checkFlags(given);
+  const { readLocalAddressAt: localAddressAt } = await import('../../../server/local-data-dir.js');
+  const { name, dataDirectory, known, clusterFile } = await locateNode(given);
+  const flags = clusterFile === undefined ? given : { ...given, cluster: clusterFile };
   const { loadClusterFile, parseClusterConfig } = await import('../../../server/config/cluster-file.js');
   // A join may be retried with a corrected cluster file, which need not list the other members.
   const isJoining = flags.join !== undefined && known?.role === 'newcomer';
@@ -111,8 +107,32 @@ export async function resolveStartConfig(flags: StartConfigFlags, signal: AbortS
     readCluster,
     addresses,
     join: joins === undefined ? undefined : await buildJoinOptions(joinFlags, joins, signal),
+    joinAddresses:
+      flags.join === undefined ? [] : parseJoinEndpoints(flags.join).map((each) => each.replace(/^wss?:\/\//, '')),
     joinFlags,
   };
+}
+
+interface LocatedNode extends Pick<StartConfig, 'name' | 'dataDirectory'> {
+  /** `undefined` if the node belongs to no cluster yet. */
+  readonly known: LocalMember | undefined;
+  readonly clusterFile: string | undefined;
+}
+
+/** Completes the node's name, data directory and cluster file from one another. */
+async function locateNode({ node, dataDir, cluster, dropSettings = false }: StartConfigFlags): Promise<LocatedNode> {
+  const { readLocalMemberAt, findClusterFileAt } = await import('../../../server/local-data-dir.js');
+  const { chooseDataDirectory } = await import('../../../server/lifecycle/working-directory.js');
+  const dataDirectory = dataDir ?? (node === undefined ? undefined : chooseDataDirectory(node, cluster));
+  const known = dataDirectory === undefined ? undefined : readLocalMemberAt(dataDirectory);
+  const name = node ?? known?.name;
+  if (name === undefined || dataDirectory === undefined) {
+    throw new UsageError(
+      'cannot determine which node to start: give --node (or KVORUM_NODE), or the --data-dir of a member; to try a local cluster, run kvorum dev',
+    );
+  }
+  const clusterFile = cluster ?? (known && findClusterFileAt(dataDirectory, known, dropSettings));
+  return { name, dataDirectory, known, clusterFile };
 }
 
 /** Adds the join flags that `--join-token-file` implies for an empty node. */
@@ -136,10 +156,15 @@ const joinProgressTimeoutMs = 86_400_000;
 
 /**
  * With `--join`: corrects the node's address if needed, and reports progress until it has caught up, even if
- * it joined during an earlier start. Never rejects.
+ * it joined during an earlier start. Resolves with an error if the node must stop. Never rejects.
  */
-export async function superviseJoin(flags: JoinFlags, server: RunningServer, signal: AbortSignal): Promise<void> {
-  if (flags.join === undefined) return;
+export async function superviseJoin(
+  flags: JoinFlags,
+  server: RunningServer,
+  signal: AbortSignal,
+): Promise<Error | undefined> {
+  const { join } = flags;
+  if (join === undefined) return undefined;
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
     const all = await members.list({ timeoutMs: joinProgressTimeoutMs, signal });
@@ -155,16 +180,20 @@ export async function superviseJoin(flags: JoinFlags, server: RunningServer, sig
       }
     );
   };
-  const show = async (client: KvorumClient): Promise<void> => {
+  const show = async (client: KvorumClient): Promise<Error | undefined> => {
     const options = { timeoutMs: joinProgressTimeoutMs, signal };
     const isOwnCluster = await correctMemberAddress({ client, server, options, wait, report: printMessage });
-    if (isOwnCluster) await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
+    // With a user certificate of the other cluster, the client can reach an address that the node itself cannot verify.
+    if (!isOwnCluster) return (await import('../../../server/cluster/join-addresses.js')).otherClusterError(join);
+    await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
+    return undefined;
   };
   try {
-    await withClient({ ...buildJoinClientFlags(flags.join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
+    return await withClient({ ...buildJoinClientFlags(join), tokenVariable: 'KVORUM_TOKEN' }, show, { signal });
   } catch {
     // Ignore the error, because the node runs without this progress report. The `--join` address may no
     // longer exist, and the node's log reports any real problem.
+    return undefined;
   }
 }
 

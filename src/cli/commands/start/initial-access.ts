@@ -3,7 +3,6 @@
 import { Option } from 'commander';
 import type { InitialAccess } from '../../../client/access/initial.js';
 import { parseNonEmpty } from '../../terminal/options.js';
-import { printMessage } from '../../terminal/output.js';
 
 export function initialAccessOption(): Option {
   const text =
@@ -23,12 +22,6 @@ export async function loadInitialAccess(
   dataDirectory: string,
 ): Promise<InitialAccess | undefined> {
   if (path === undefined) return undefined;
-  const { readLocalMemberAt: localMemberAt, checkRestoredWithAccessAt } =
-    await import('../../../server/local-data-dir.js');
-  if (localMemberAt(dataDirectory) === undefined) return readInitialAccess(path);
-  checkRestoredWithAccessAt(dataDirectory);
-  printMessage(
-    '--initial-access is ignored: this node is already a member, and keeps the access settings of its cluster',
-  );
-  return undefined;
+  const { readLocalMemberAt } = await import('../../../server/local-data-dir.js');
+  return readLocalMemberAt(dataDirectory) === undefined ? readInitialAccess(path) : undefined;
 }

@@ -33,12 +33,7 @@ export async function correctMemberAddress({
   const { clusterId: joinClusterId } = await client.status(options);
   while (server.status().clusterId === '') await wait(pollMs);
   const { clusterId, nodeId, appliedIndex } = server.status();
-  if (clusterId !== joinClusterId) {
-    report(
-      `warning: --join was ignored: the data directory belongs to cluster ${clusterId}, not to cluster ${joinClusterId}; to join, start with an empty data directory, and keep this one until its data is no longer needed`,
-    );
-    return false;
-  }
+  if (clusterId !== joinClusterId) return false;
   const own = members.find(({ id }) => id === nodeId);
   const isWaiting = own?.role === 'newcomer' || own?.role === 'learner';
   // Entry 1 is the bootstrap entry, which a node gets when it joins.

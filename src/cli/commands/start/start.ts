@@ -8,7 +8,7 @@ import type { RestoreSource } from '../../../server/backup/restore-source.js';
 import type { AuditConfig } from '../../../server/config/audit.js';
 import type { ClusterConfig } from '../../../server/config/cluster-file.js';
 import { priorityMax } from '../../../server/config/priority.js';
-import type { RunningServer } from '../../../server/server.js';
+import type { RunningServer, ServerOptions } from '../../../server/server.js';
 import { limitBufferPool } from '../../../server/resources/buffer-pool.js';
 import { limitHeapGrowth } from '../../../server/resources/heap-growth.js';
 import { readOpenFileLimit, describeLowFileLimit } from '../../../server/resources/open-files.js';
@@ -59,14 +59,15 @@ export function addStartCommand(program: Command): void {
     .addOption(
       new Option(
         '--cluster <file>',
-        'JSON file with the initial members and the settings; optional for a node that has joined',
+        'JSON file with the initial members and the settings (default: that of the last start)',
       ).env('KVORUM_CLUSTER'),
     )
     .addOption(new Option('--node <id>', 'ID of this node (default: read from the data directory)').env('KVORUM_NODE'))
     .addOption(
-      new Option('--data-dir <directory>', 'data directory of this node (default: .kvorum/<id>)').env(
-        'KVORUM_DATA_DIR',
-      ),
+      new Option(
+        '--data-dir <directory>',
+        'data directory of this node (default: .kvorum/<id> beside the cluster file)',
+      ).env('KVORUM_DATA_DIR'),
     )
     .addOption(new Option('--join <host:port>', 'join the existing cluster at this address').env('KVORUM_JOIN'))
     .addOption(
@@ -105,6 +106,7 @@ export function addStartCommand(program: Command): void {
     .addOption(priorityOption())
     .addOption(initialAccessOption())
     .addOption(addressesOption())
+    .addOption(dropSettingsOption())
     .addOption(ignoreRestoredClusterOption())
     .addOption(recoverAccessOption())
     .addOption(memoryBudgetOption())
@@ -132,6 +134,11 @@ function addressesOption(): Option {
   const text =
     'which member addresses to use if the node cannot determine whether the cluster file or its log is newer';
   return new Option('--addresses <source>', text).env('KVORUM_ADDRESSES').choices(['file', 'logged']);
+}
+
+function dropSettingsOption(): Option {
+  const text = 'start even without the cluster file, TLS, scheduled backups or audit log of the last start';
+  return new Option('--drop-settings', text);
 }
 
 function ignoreRestoredClusterOption(): Option {
@@ -204,6 +211,28 @@ function configureProcess(): void {
   limitBufferPool();
 }
 
+/** The options of `startServer` that follow from the flags alone. */
+function serverOptionsFromFlags(flags: StartFlags): Partial<ServerOptions> {
+  return {
+    ...backupConfigFromFlags(flags),
+    hasInitialAccess: flags.initialAccess !== undefined,
+    dropSettings: flags.dropSettings,
+    recoverAccess: flags.recoverAccess,
+    ignoreRestoredCluster: flags.ignoreRestoredCluster,
+    logLevel: flags.logLevel,
+    audit: { level: flags.audit, file: flags.auditFile },
+    ...(flags.listen === undefined ? {} : { listen: flags.listen }),
+    ...(flags.health === undefined ? {} : { health: flags.health }),
+    priority: flags.priority,
+    insecure: flags.insecure ?? false,
+    // Not a flag, because every user on the machine can read command lines.
+    passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
+    ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
+    clientProxies: flags.chaosProxies,
+    peerProxies: flags.peerProxies,
+  };
+}
+
 async function runStart(flags: StartFlags): Promise<void> {
   checkRestoreFlags(flags);
   configureProcess();
@@ -221,7 +250,7 @@ async function runStart(flags: StartFlags): Promise<void> {
   if (tooFew !== undefined) throw new UsageError(tooFew);
   const { startServer } = await loadServer(flags.devOrigin);
   const config = await resolveStartConfig(flags, stopping.signal);
-  const { name, dataDirectory, readCluster, addresses, join, joinFlags } = config;
+  const { name, dataDirectory, readCluster, addresses, join, joinAddresses, joinFlags } = config;
   const enableReloads = reloadOnSighup(() => server?.reload(readCluster));
   const cluster = readCluster();
   const { limitMappingsToMemory } = await import('../../../server/resources/table-mappings.js');
@@ -236,23 +265,11 @@ async function runStart(flags: StartFlags): Promise<void> {
       dataDirectory,
       addresses,
       join,
+      joinAddresses,
       restore: source?.backup,
       restorePlan: source?.plan,
       initialAccess,
-      ...backupConfigFromFlags(flags),
-      recoverAccess: flags.recoverAccess,
-      ignoreRestoredCluster: flags.ignoreRestoredCluster,
-      logLevel: flags.logLevel,
-      audit: { level: flags.audit, file: flags.auditFile },
-      ...(flags.listen === undefined ? {} : { listen: flags.listen }),
-      ...(flags.health === undefined ? {} : { health: flags.health }),
-      priority: flags.priority,
-      insecure: flags.insecure ?? false,
-      // Not a flag, because every user on the machine can read command lines.
-      passphrase: process.env['KVORUM_KEY_PASSPHRASE'],
-      ...(flags.chaosFolder === undefined ? {} : { chaosFolder: flags.chaosFolder }),
-      clientProxies: flags.chaosProxies,
-      peerProxies: flags.peerProxies,
+      ...serverOptionsFromFlags(flags),
     });
   } catch (error) {
     if (!stopping.signal.aborted || !KvorumError.is(error, 'ABORTED')) throw error;
@@ -265,9 +282,10 @@ async function runStart(flags: StartFlags): Promise<void> {
   reportListening(name, dataDirectory, server);
   enableReloads();
   if (source !== undefined) await reportRestore(name, source);
-  void superviseJoin(joinFlags, server, stopping.signal);
+  let joinError: Error | undefined;
+  void superviseJoin(joinFlags, server, stopping.signal).then((error) => (joinError = error) && server?.stop());
   void stopRequested.then(() => server?.stop());
-  const fatal = await server.stopped;
+  const fatal = (await server.stopped) ?? joinError;
   if (fatal !== undefined) reportFatal(fatal, name, flags);
   // Exit explicitly, so that an open handle cannot keep a stopped node's process alive.
   await exitDespiteFileCalls(fatal === undefined ? exitCodes.ok : exitCodeForError(fatal));

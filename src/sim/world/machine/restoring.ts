@@ -3,10 +3,12 @@
 
 import { toHex } from '../../../base/bytes.js';
 import type { Disk } from '../../../base/env.js';
+import { majorityOf } from '../../../base/failure-tolerance.js';
 import type { FormatSupport } from '../../../kv/format-level.js';
 import type { StoreManager } from '../../../kv/store.js';
 import { restoreStore, type RestoredStore } from '../../../server/backup/restore.js';
 import { readClusterRecord, writeClusterRecord } from '../../../server/cluster/cluster-record.js';
+import { membersMax } from '../../../server/config/node-config.js';
 import { ClusterSecret } from '../../../server/peers/secret.js';
 import { initialCurrentFile } from '../../../storage/data-dir/current.js';
 import { openDataDirectory } from '../../../storage/data-dir/identity.js';
@@ -78,5 +80,6 @@ function writeNewClusterRecord(
   const bootstrap = { clusterId, members: [{ ...localMember, instanceId }], formatLevel, earlierIds };
   const secret = ClusterSecret.generate(entropy);
   const admittedNodes = members.map(({ nodeId }) => nodeId).filter((nodeId) => nodeId !== localMember.nodeId);
-  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes });
+  const copiesMin = majorityOf(Math.min(members.length, membersMax));
+  writeClusterRecord(disk, { state: 'forming', bootstrap, secret, admittedNodes, copiesMin });
 }
