@@ -591,21 +591,25 @@ tests:
     interval: 1m
     input_series:
       - series: kvorum_gc_debt_growing{job="kvorum", instance="n1", cause="backup"}
-        values: 1+0x30
+        values: 1+0x9 0+0x20
+      - series: kvorum_gc_debt_growing{job="kvorum", instance="n1", cause="store"}
+        values: 0+0x9 1+0x20
       - series: kvorum_kit_retention_behind{job="kit", instance="n1", kind="log", prefix="orders/", cause="follower"}
-        values: 1+0x30
+        values: 1+0x9 0+0x20
+      - series: kvorum_kit_retention_behind{job="kit", instance="n1", kind="log", prefix="orders/", cause="slow"}
+        values: 0+0x9 1+0x20
     alert_rule_test:
       - { alertname: KvorumBacklogGrowing, eval_time: 14m, exp_alerts: [] }
       - alertname: KvorumBacklogGrowing
         eval_time: 20m
         exp_alerts:
-          - exp_labels: { severity: warning, job: kvorum, instance: n1, cause: backup }
+          - exp_labels: { severity: warning, job: kvorum, instance: n1 }
             exp_annotations:
-              summary: 'Deletions on n1 fall further and further behind. The cause is: backup.'
+              summary: 'Deletions on n1 fall further and further behind.'
               runbook: docs/operations/runbook.md#kvorumbackloggrowing
-          - exp_labels: { severity: warning, job: kit, prefix: orders/, cause: follower }
+          - exp_labels: { severity: warning, job: kit, prefix: orders/ }
             exp_annotations:
-              summary: 'Deletions on orders/ fall further and further behind. The cause is: follower.'
+              summary: 'Deletions on orders/ fall further and further behind.'
               runbook: docs/operations/runbook.md#kvorumbackloggrowing
   - name: KvorumBacklogGrowing stays quiet
     interval: 1m

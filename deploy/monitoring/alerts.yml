@@ -205,16 +205,16 @@ groups:
           summary: The cluster {{ $labels.job }} has dropped history because a voter was short of disk space.
           runbook: docs/operations/runbook.md#kvorumhistorydropped
 
-      # The second part needs the job that scrapes /v1/kit/metrics.
+      # The second part needs the job that scrapes /v1/kit/metrics. The cause is dropped, because a change of a label would restart `for`.
       - alert: KvorumBacklogGrowing
         expr: >-
-          kvorum_gc_debt_growing == 1
-          or max by (job, namespace, prefix, cause) (kvorum_kit_retention_behind{cause!="unused"}) == 1
+          max without (cause) (kvorum_gc_debt_growing) == 1
+          or max by (job, namespace, prefix) (kvorum_kit_retention_behind{cause!="unused"}) == 1
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: 'Deletions on {{ or $labels.instance $labels.prefix }} fall further and further behind. The cause is: {{ $labels.cause }}.'
+          summary: 'Deletions on {{ or $labels.instance $labels.prefix }} fall further and further behind.'
           runbook: docs/operations/runbook.md#kvorumbackloggrowing
 
       - alert: KvorumQuotaWarning

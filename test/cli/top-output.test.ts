@@ -27,6 +27,10 @@ const layout = { withAddresses: true, rowCount: Infinity };
 test('wide characters take two columns, and are never cut', () => {
   expect(['abc', '订单', 'かな、한Ａ', '😀', 'e\u0301'].map(displayWidth)).toEqual([3, 4, 10, 2, 1]);
   expect(shortenToWidth(`x${'😀'.repeat(9)}y`, 9, 4)).toBe('x😀😀…😀y');
+  for (const character of ['e\u0301', '👩\u200d🔬', '👍🏽', '🇳🇴']) {
+    for (const width of [6, 7, 8, 9])
+      expect(shortenToWidth(character.repeat(20), width, 4).replaceAll(character, '')).toBe('…');
+  }
 });
 
 test.for(['a', '订单', '😀', '👩‍👩‍👧'])('no line with names of %s is wider than the terminal', (character) => {

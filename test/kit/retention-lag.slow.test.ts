@@ -8,6 +8,7 @@ import { log } from '../../src/kit/index.js';
 import { readOverview, type KitSummary } from '../../src/kit/internal.js';
 import { encodeEvent, LogKeys } from '../../src/kit/log/layout.js';
 import { trimAll } from '../../src/kit/log/retention.js';
+import { explainRetentionBehind } from '../../src/kit/overview/retention-lag.js';
 import type { TestCluster } from '../../src/testing/index.js';
 import { added, dayMs, fresh, schemas, withNode } from './log-fixture.js';
 
@@ -51,12 +52,12 @@ test.for(['event', 'finished stream'])('an expired %s is overdue until it is tri
   }),
 );
 
-test('a log that keeps growing is reported with the cause', () =>
+test('a small log is only an advisory, unless a follower holds it back', () =>
   withNode(async (kv, cluster) => {
     await leaveOverdue(cluster, 'event');
     const value = encodeEvent({ id: 'new', type: 'Added', timeMs: kv.clock.wallMs() });
     await kv.batch([{ putStamped: keys.eventsPrefix, value }]);
-    expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'slow' });
+    expect((await checkLogRetention(kv, 10_000)).problems).toMatchObject([{ advisory: true }]);
     await kv.put(keys.cursorKey('mail'), JSON.stringify({ kind: 'follow', position: '', types: [] }));
     await kv.delete((await kv.range({ prefix: keys.eventsPrefix, limit: 1 }).all())[0]?.key ?? '');
     expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'follower', follower: 'mail' });
@@ -68,6 +69,27 @@ test('a log that keeps growing is reported with the cause', () =>
     expect(problem?.message).toContain('expired 1 h ago: the follower mail has not handled them');
     expect(problem?.advisory).toBeUndefined();
   }));
+
+test('a backlog is blamed on a follower whose next event has expired, and otherwise on the trims', () =>
+  withNode(async (kv, cluster) => {
+    await leaveOverdue(cluster, 'event');
+    const store = (count: number, ageMs: number) => {
+      const value = encodeEvent({ id: 'e', type: 'Added', timeMs: kv.clock.wallMs() - ageMs });
+      return kv.batch(Array.from({ length: count }, () => ({ putStamped: keys.eventsPrefix, value })));
+    };
+    for (const count of [500, 500]) await store(count, dayMs + hourMs);
+    await store(1, 0);
+    expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'slow' });
+    const position = (await kv.range({ prefix: keys.eventsPrefix, limit: 5 }).all())[4]?.keyText.slice(-20);
+    await kv.put(keys.cursorKey('mail'), JSON.stringify({ kind: 'follow', position, types: [] }));
+    expect((await summaryOf(kv))?.retentionBehind).toEqual({ cause: 'follower', follower: 'mail' });
+  }));
+
+test('the advised command names the cluster, and the prefix as one argument', () => {
+  expect(explainRetentionBehind('-a $(b)\n/', { cause: 'unused' }, ['--endpoints', 'db:1']).advice).toBe(
+    String.raw`run kvorum log trim --endpoints db:1 '\x2da $(b)\x0a/'`,
+  );
+});
 
 test('a log without a retention is never overdue', () =>
   withNode(async (kv, cluster) => {

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import { checkEndpoints, checkTls } from '../../client/arguments.js';
 import { CredentialSource, readCredentials } from '../../client/links/tls-credentials.js';
 import { startupClockSkewMs } from '../../certificates/credentials.js';
+import { typedConnectionOptions } from '../terminal/command-text.js';
 import { NonZeroResultError } from '../terminal/exit-codes.js';
 import { addClientFlags, tlsOptionsFromFlags, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
@@ -29,12 +30,13 @@ export function addDoctorCommand(program: Command): void {
     .action(runDoctor);
 }
 
-async function runDoctor(flags: DoctorFlags): Promise<void> {
+async function runDoctor(flags: DoctorFlags, command: Command): Promise<void> {
   const deadline = new Deadline(flags.timeout);
   const observation = await withClient(flags, async (client) => {
     const cluster = await observeCluster(client, await httpOptionsFromFlags(flags), flags.probe, deadline);
     if (!cluster.nodes.some(({ reachable }) => reachable)) return cluster;
-    return { ...cluster, logRetention: await checkLogRetention(client, Math.min(deadline.leftMs, logCheckMsMax)) };
+    const timeoutMs = Math.min(deadline.leftMs, logCheckMsMax);
+    return { ...cluster, logRetention: await checkLogRetention(client, timeoutMs, typedConnectionOptions(command)) };
   });
   const otherClusters = await findOtherClusters(flags, observation.status, deadline);
   const diagnosis = diagnose({ ...observation, otherClusters });

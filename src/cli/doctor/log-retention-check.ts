@@ -21,7 +21,11 @@ interface Progress {
 }
 
 /** Reports on the logs that it can find and read within `timeoutMs`. The search needs the right to read all keys. */
-export async function checkLogRetention(client: Kvorum, timeoutMs: number): Promise<CheckResult> {
+export async function checkLogRetention(
+  client: Kvorum,
+  timeoutMs: number,
+  connection: readonly string[] = [],
+): Promise<CheckResult> {
   const progress: Progress = { summaries: [], isComplete: false };
   const stop = new AbortController();
   const { signal } = stop;
@@ -32,7 +36,10 @@ export async function checkLogRetention(client: Kvorum, timeoutMs: number): Prom
   } finally {
     stop.abort();
   }
-  return { summary: summarize(progress), problems: progress.summaries.flatMap(findProblem) };
+  return {
+    summary: summarize(progress),
+    problems: progress.summaries.flatMap((summary) => findProblem(summary, connection)),
+  };
 }
 
 async function readLogs(client: Kvorum, progress: Progress, signal: AbortSignal): Promise<void> {
@@ -63,9 +70,12 @@ function summarize({ summaries, isComplete }: Progress): string | undefined {
   return `logs with a retention: ${summaries.length}, of which behind: ${behindCount}${rest}`;
 }
 
-function findProblem({ prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary): Problem[] {
+function findProblem(
+  { prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary,
+  connection: readonly string[],
+): Problem[] {
   if (retentionBehind === undefined) return [];
-  const { reason, advice } = explainRetentionBehind(prefix, retentionBehind);
+  const { reason, advice } = explainRetentionBehind(prefix, retentionBehind, connection);
   const message = `the log ${prefix} still has events that expired ${formatDuration(retentionOverdueMs)} ago: ${reason}`;
   return [{ ...warningProblem(message, advice), ...(retentionBehind.cause === 'unused' && { advisory: true }) }];
 }

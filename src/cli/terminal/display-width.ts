@@ -4,7 +4,11 @@
 const widePattern =
   /[\p{Emoji_Presentation}\p{Ideographic}\p{Script=Han}\p{Script=Hangul}\u2329\u232a\u2630-\u2637\u2e80-\ua4cf\ufe10-\ufe19\ufe30-\ufe6f\uff01-\uff60\uffe0-\uffe6\u{16fe0}-\u{1b2ff}\u{1f200}-\u{1f2ff}]|\ufe0f/u;
 const zeroWidthPattern = /[\p{Mn}\p{Me}\p{Cf}]/u;
-const segmenter = new Intl.Segmenter();
+/**
+ * A flag, or a character with its marks and with the parts that are joined to it. `Intl.Segmenter` would be exact, but
+ * crashes the builds of Node that lack ICU's break data (nodejs/node#51752).
+ */
+const characterPattern = /\p{Regional_Indicator}{2}|.(?:\u200d.|[\p{M}\p{Cf}\p{Emoji_Modifier}])*/gsu;
 
 /** Each part of a composed emoji counts, because some terminals draw the parts one by one. */
 export function displayWidth(text: string): number {
@@ -16,7 +20,7 @@ export function displayWidth(text: string): number {
 /** Replaces the middle of a text that is too wide with `…`, and keeps at most `endWidth` columns of its end. */
 export function shortenToWidth(text: string, width: number, endWidth = 0): string {
   if (displayWidth(text) <= width) return text;
-  const characters = [...segmenter.segment(text)].map(({ segment }) => segment);
+  const characters = text.match(characterPattern) ?? [];
   const end = takeWidth(characters.toReversed(), Math.min(endWidth, Math.floor(width / 2)))
     .reverse()
     .join('');

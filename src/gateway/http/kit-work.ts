@@ -28,36 +28,21 @@ import {
   TaskAdmin,
   TaskKeys,
   TaskQueueClient,
-  trim,
   type TraceSource,
   type ValuePreview,
 } from '../../kit/internal.js';
 import { taskNotFoundError } from './kit-admin.js';
 import { commitOnce, type KitResponse } from './kit-idempotency.js';
+import { trimIfDue } from './log-trimming.js';
 import { HttpError, invalidArgumentError } from './problem.js';
 import type { RouteContext } from './route.js';
 import { awaitChanges, watchRequestAfter } from './watch-queue.js';
-
-/** The share of requests that also trim their log. It keeps a log bounded that no client of the kit uses. */
-const logTrimProbability = 1 / 64;
 
 type TracedRouteContext = RouteContext<{ readonly trace?: boolean | undefined }>;
 
 /** Proxies add trace headers on their own, so these are stored only on request. The tracer of an embedding process is not used. */
 function traceSourceOf({ parameters, request }: TracedRouteContext): TraceSource {
   return () => (parameters.trace === true ? parseTraceContext(request.headers) : undefined);
-}
-
-/** For each node, the prefixes that a request is trimming. */
-const trimmingPrefixesByBackend = new WeakMap<object, Set<string>>();
-
-/** Only one of several concurrent trims could commit, and each would read a whole batch first. */
-async function trimUnlessRunning({ backend }: TracedRouteContext, client: KvorumClient, keys: LogKeys): Promise<void> {
-  const prefixes = trimmingPrefixesByBackend.get(backend) ?? new Set<string>();
-  if (prefixes.has(keys.prefix)) return;
-  trimmingPrefixesByBackend.set(backend, prefixes.add(keys.prefix));
-  await trim(client, keys).catch(() => undefined);
-  prefixes.delete(keys.prefix);
 }
 
 export interface PublishEventRequest {
@@ -92,7 +77,7 @@ export function publishEvent(
     const about = parseLogSettings(settings);
     const store = new LogStore(kv, keys, formats, about.keepMs);
     store.acceptSettings(about);
-    if (store.needsTrimming && kv.clock.random() < logTrimProbability) await trimUnlessRunning(context, client, keys);
+    if (store.needsTrimming) await trimIfDue(context.backend, client, keys);
     if (stream !== undefined && expected !== undefined) {
       const append = prepareAppend(store, [stream, [event], { expected }], undefined, traceSourceOf(context));
       respondWith({ id: assertDefined(append.ids[0], 'the id of the event'), streamVersion: append.newVersion });

@@ -31,13 +31,12 @@ export async function summarizeLog(
         kind === 'forgotten' ? [] : [readFollowerReport(kv, keys, name, { kind, ...cursor })],
       ),
   );
-  const [slowestFollower] = reports
+  const [slowest] = reports
     .filter(({ lag }) => lag > 0)
     .sort((a, b) => Number(a.position > b.position) - Number(a.position < b.position));
-  const [oldestMs, retentionLag] = await Promise.all([
-    slowestFollower && readNextEventTimeMs(kv, keys, slowestFollower.position),
-    about && measureRetentionLag(kv, { keys, about, slowestFollower }, nowMs),
-  ]);
+  const oldestMs = slowest && (await readNextEventTimeMs(kv, keys, slowest.position));
+  const slowestFollower = slowest && { ...slowest, nextEventTimeMs: oldestMs };
+  const retentionLag = about && (await measureRetentionLag(kv, { keys, about, slowestFollower }, nowMs));
   const summary: KitSummary = {
     kind: 'log',
     prefix,

@@ -15,8 +15,9 @@ export type TruncatedFigure =
 /** Why a log still has what expired more than five minutes ago. */
 export interface RetentionBehind {
   /**
-   * `follower`: a follower has not handled it. `slow`: the log is written, but trims are slower or do not run. `unused`: no
-   * event was written for five minutes, so no process may be left to trim, and the log does not grow.
+   * `follower`: a follower has not handled it. `slow`: the log is written, but trims are slower or do not run, and
+   * 1,000 or more records have expired. `unused`: no process trims the log, but fewer have expired, or no event was
+   * written for five minutes.
    */
   readonly cause: 'follower' | 'slow' | 'unused';
   /** The name of that follower. */

@@ -108,17 +108,18 @@ test('an id means the same task as in the library, and may contain a slash', asy
   expect((await http.post('/kit/tasks/x/send?prefix=jobs/', { name: 'a' })).status).toBe(404);
 });
 
-test('appends trim a log whose retention was set later, although no process of the kit uses it', async () => {
+test('even rare appends trim a log whose retention was set later, although no process of the kit uses it', async () => {
   const owner = http.cluster.client();
   await log(owner, 'aged/', { Sold: z.number() }).setRetention(600_000);
   await owner.close();
-  const { results } = await kv.txn({
-    success: [{ putStamped: 'aged/e/', value: '{"id":"old","type":"Sold","timeMs":-600000}\n0' }],
-  });
-  const key = results[0]?.entry?.key ?? expect.unreachable();
-  for (let expected = 0; expected < 2_000 && (await kv.get(key)) !== undefined; expected++)
+  for (const expected of [0, 1]) {
+    const value = '{"id":"old","type":"Sold","timeMs":-600000}\n0';
+    const { results } = await kv.txn({ success: [{ putStamped: 'aged/e/', value }] });
     await http.post('/kit/events?prefix=aged/', { type: 'Sold', data: 1, stream: 's', expected });
-  expect(await kv.get(key)).toBeUndefined();
+    expect(await kv.get(results[0]?.entry?.key ?? expect.unreachable()), `append ${expected}`).toBeUndefined();
+    await kv.delete({ prefix: 'aged/e/' });
+    await http.cluster.advance(61_000);
+  }
   await kv.delete({ prefix: 'aged/' });
 });
 

@@ -9,6 +9,7 @@ import { discoverKit } from '../../../kit/overview/discovery.js';
 import { overviewPrefixesMax, readOverview } from '../../../kit/overview/overview.js';
 import { explainRetentionBehind } from '../../../kit/overview/retention-lag.js';
 import type { KitOverview, KitSummary, TruncatedFigure } from '../../../kit/overview/types.js';
+import { typedConnectionOptions } from '../../terminal/command-text.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { addClientFlags, withClient, type ClientFlags } from '../../terminal/options.js';
 import { alignColumns, printMessage, writeJson, writeLine } from '../../terminal/output.js';
@@ -44,7 +45,7 @@ export function addKitCommands(program: Command): void {
     .action(printOverview);
 }
 
-async function printOverview(given: readonly string[], flags: ClientFlags): Promise<void> {
+async function printOverview(given: readonly string[], flags: ClientFlags, command: Command): Promise<void> {
   const { summaries, unreadable, more } = await withClient(flags, async (client) => {
     const { prefixes, more } = given.length > 0 ? { prefixes: given, more: false } : await findPrefixes(client);
     return { ...(await readInBatches(client, prefixes)), more };
@@ -55,7 +56,7 @@ async function printOverview(given: readonly string[], flags: ClientFlags): Prom
     else if (unreadable.length === 0) printMessage('no task queues or logs were found');
     if (summaries.some(({ truncated }) => truncated.length > 0))
       printMessage('a figure with + was cut short, and may be higher');
-    summaries.forEach(warnIfRetentionIsBehind);
+    for (const summary of summaries) warnIfRetentionIsBehind(summary, typedConnectionOptions(command));
     if (more) printMessage('some directories were not searched; give the prefixes of their queues and logs');
     for (const { prefix, message } of unreadable) printMessage(escapeControls(`${prefix}: ${message}`));
   }
@@ -76,9 +77,12 @@ function warnIfUnused(summary: KitSummary): void {
   );
 }
 
-function warnIfRetentionIsBehind({ prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary): void {
+function warnIfRetentionIsBehind(
+  { prefix, retentionOverdueMs = 0, retentionBehind }: KitSummary,
+  connection: readonly string[],
+): void {
   if (retentionBehind === undefined) return;
-  const { reason, advice } = explainRetentionBehind(prefix, retentionBehind);
+  const { reason, advice } = explainRetentionBehind(prefix, retentionBehind, connection);
   const age = formatDuration(retentionOverdueMs);
   printMessage(escapeControls(`warning: ${prefix} still has events that expired ${age} ago: ${reason}; ${advice}`));
 }
