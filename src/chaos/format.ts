@@ -2,7 +2,7 @@
 // effects.
 
 import { countOf } from '../base/plural.js';
-import { quoteForShell } from '../base/shell.js';
+import { shellCommand } from '../base/printed-command.js';
 
 /** `12,345`. */
 export function formatNumber(value: number): string {
@@ -34,5 +34,5 @@ export function formatPercent(share: number): string {
 
 /** Joins words into a command line for a POSIX shell. */
 export function formatCommand(words: readonly string[]): string {
-  return words.map(quoteForShell).join(' ');
+  return shellCommand`${words}`;
 }

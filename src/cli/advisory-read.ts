@@ -8,9 +8,6 @@ import { printMessage } from './terminal/output.js';
 
 const advisoryReadMsMax = 1_000;
 
-/** The options of `withClient` for a command that begins with such a read. Connecting over a slow link can take its second. */
-export const connectBeforeAdvisoryRead = { needsLeader: true, reportsTimeout: true } as const;
-
 export interface AdvisoryRead<T> {
   /** Completes "skipped …" in the message of a read that has failed or is late, as in `the check for lost roles`. */
   readonly subject: string;

@@ -10,15 +10,20 @@ import {
   checkOptionPositions,
   checkRangeOptions,
 } from './terminal/arguments.js';
+import { addCommandChecks } from './terminal/command-checks.js';
 import { normalizeEnvironment, parseBooleanVariables } from './terminal/environment.js';
 import { ErrorReporter } from './terminal/errors.js';
 import { escapeLines } from '../base/escapes.js';
 import { suggestForExcessArgument } from './terminal/excess-arguments.js';
 import { UsageError } from './terminal/exit-codes.js';
+import { addGuardFlag } from './terminal/guard.js';
 import { configureHelpLayout, addCommandHelp } from './terminal/help.js';
-import { warnOfIgnoredOptions } from './terminal/ignored-options.js';
+import { maskInput, setMaskedInput } from './terminal/masking.js';
 import { exitOnBrokenPipe } from './terminal/output.js';
 import { redactSecretOption } from './terminal/token.js';
+import { fullCommandName, typedSettings } from './terminal/typed-line.js';
+
+export { fullCommandName };
 
 interface CommandGroup {
   /** The top-level commands that the group adds. */
@@ -99,7 +104,7 @@ export async function createProgram(argv: readonly string[] = [], isQuiet = fals
     .enablePositionalOptions()
     .showHelpAfterError('(kvorum --help lists the commands, kvorum <command> --help the options of one)')
     .configureOutput({
-      writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(redactSecretOption(text)))),
+      writeErr: (text) => void (isQuiet || process.stderr.write(escapeLines(maskInput(redactSecretOption(text))))),
     })
     .exitOverride();
   configureHelpLayout(program);
@@ -127,8 +132,9 @@ function configureCommand(command: Command): void {
       `kvorum ${fullCommandName(command)} printed its help and did not run; if -h or --help is an argument, put -- before the arguments`,
     );
   });
+  addGuardFlag(command);
   parseBooleanVariables(command);
-  warnOfIgnoredOptions(command, fullCommandName(command));
+  addCommandChecks(command);
   if (takesArguments && command.name() !== 'chaos') return;
   // This command takes no arguments before `--`, so -V cannot be mistaken for a key or a value.
   command.addOption(new Option('-V, --version').hideHelp());
@@ -143,12 +149,6 @@ export function runnableCommands({ commands }: Command): Command[] {
   return commands.flatMap((command) => (command.commands.length === 0 ? [command] : runnableCommands(command)));
 }
 
-/** The command's full name without `kvorum`, such as `lease grant`. */
-export function fullCommandName(command: Command): string {
-  const { parent } = command;
-  return parent?.parent ? `${fullCommandName(parent)} ${command.name()}` : command.name();
-}
-
 /** Runs one command line and leaves the exit code in `process.exitCode`. Never rejects. */
 export async function run(argv: readonly string[]): Promise<void> {
   const json = hasJsonFlag(argv);
@@ -158,11 +158,14 @@ export async function run(argv: readonly string[]): Promise<void> {
   process.on('unhandledRejection', (reason) => errors.reportBugAndExit(reason));
   try {
     normalizeEnvironment(process.env);
+    setMaskedInput(argv);
     checkArguments(argv);
     checkCommandName(argv);
     checkRangeOptions(argv);
     const program = await createProgram(argv, json);
     checkOptionPositions(program, argv);
+    // A key may look like a URL with a password, and the advice in a message must name it exactly.
+    program.hook('preAction', (_program, command) => setMaskedInput(typedSettings(command)));
     await program.parseAsync(argv, { from: 'user' });
   } catch (error) {
     process.exitCode = errors.report(error);

@@ -45,7 +45,7 @@ const leaderProbeRequest: EngineGet = {
 /**
  * Connects to a cluster. Resolves once a leader with a quorum has responded, or immediately with `lazy`.
  *
- * Without `endpoints` it reads KVORUM_ENDPOINTS, KVORUM_TOKEN or else KVORUM_TOKEN_FILE and, unless `tls` is set, also
+ * Without `endpoints` it reads KVORUM_ENDPOINTS, either KVORUM_TOKEN or KVORUM_TOKEN_FILE and, unless `tls` is set, also
  * KVORUM_CA, KVORUM_CERT, KVORUM_CERT_KEY, KVORUM_KEY_PASSPHRASE and KVORUM_SERVERNAME. An empty variable counts as unset.
  *
  * Fails with INVALID_ARGUMENT or ABORTED; with CONFIG for unusable certificates, keys or token files; with DENIED if the

@@ -64,6 +64,7 @@ export type {
   InspectOptions,
   MessageReport,
   OverdueHandler,
+  QueueLimitChanges,
   QueueLimits,
   QueueLimitStatus,
   ReceiveOptions,

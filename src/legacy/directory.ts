@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { shellCommand } from '../base/printed-command.js';
 import { KvorumError } from '../base/errors.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
@@ -61,7 +62,7 @@ export function rejectLegacyDirectory(dataDirectory: string): void {
   const steps = [
     `${dataDirectory} holds data of the first release (data format 1), which must be migrated; nothing was changed.`,
     '1. Stop all nodes.',
-    `2. Save a majority of them, each to its own file: kvorum backup save ${nodeId}.backup --data-dir ${dataDirectory} (and so on).`,
+    `2. Save a majority of them, each to its own file: ${shellCommand`kvorum backup save ${`${nodeId}.backup`} --data-dir ${dataDirectory}`} (and so on).`,
     '3. Find the backup with the highest term and index: kvorum backup verify FILES.',
     '4. Restore that one: start every node on an empty data directory, the one with the smallest id with --restore FILE.',
     'Keys, history, versions and revisions stay the same. See docs/operations/upgrading.md.',

@@ -176,6 +176,9 @@ test('a token file keeps locks and watches through expiry, a late renewal and ke
 test('connect reads KVORUM_TOKEN_FILE, and fails at once for an unusable file', async () => {
   replaceFile(tokenFile, adminToken);
   vi.stubEnv('KVORUM_ENDPOINTS', nodes.endpoints.join()).stubEnv('KVORUM_TOKEN_FILE', tokenFile);
+  vi.stubEnv('KVORUM_TOKEN', adminToken);
+  await expect(connect()).rejects.toThrow('KVORUM_TOKEN and KVORUM_TOKEN_FILE are both set');
+  vi.stubEnv('KVORUM_TOKEN', '');
   const kv = await nodes.connect({ endpoints: undefined }).finally(() => vi.unstubAllEnvs());
   expect((await kv.access.whoami()).user).toBe('admin');
   const { endpoints } = nodes;

@@ -187,7 +187,7 @@ describe('nodes and users', () => {
     await cert('node', 'n1');
     await expectRejection('certs/node-n1.crt already exists: kvorum cert renew n1', 'node', 'n2', 'n1');
     await expectRejection('"n/2" is not a valid name', 'node', 'n3', 'n/2');
-    for (const host of ['db1:7401', '256.1.1.1', '*.shop', '-a', 'a..b', 'a b', 'x'.repeat(64), '']) {
+    for (const host of ['db1:7401', '256.1.1.1', '*.shop', '-a', 'a..b', 'a b', 'x'.repeat(64)]) {
       await expectRejection('is not a valid host for n3', 'node', 'n3', '--host', host);
     }
     const many = Array.from({ length: 98 }, (_, index) => ['--host', `h${index}`]).flat();

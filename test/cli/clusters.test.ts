@@ -60,10 +60,19 @@ describe('a named cluster', () => {
   test('is overridden by flags, and by variables if its name comes from the environment', async () => {
     save({ shop });
     process.env['KVORUM_CLUSTER_NAME'] = 'shop';
-    process.env['KVORUM_ENDPOINTS'] = 'db3:1';
+    process.env['KVORUM_ENDPOINTS'] = 'db2:7401';
     process.env['KVORUM_CERT_KEY'] = '/other.key';
-    expect(await flagsOf()).toMatchObject({ endpoints: ['db3:1'], cert: '/me.crt', key: '/other.key' });
+    expect(await flagsOf()).toMatchObject({ endpoints: ['db2:7401'], cert: '/me.crt', key: '/other.key' });
     expect(await flagsOf('--endpoints', 'db4:1')).toMatchObject({ endpoints: ['db4:1'], key: '/other.key' });
+  });
+
+  test('is refused beside the endpoints of another cluster, in two flags or in two variables', async () => {
+    save({ shop });
+    await expect(flagsOf('--cluster-name', 'shop', '--endpoints', 'db3:1')).rejects.toThrow(
+      /^--endpoints names db3:1, but the cluster shop is at .*: kvorum status --cluster-name shop$/,
+    );
+    Object.assign(process.env, { KVORUM_ENDPOINTS: 'db1:7401,db3:1', KVORUM_CLUSTER_NAME: 'shop' });
+    await expect(flagsOf()).rejects.toThrow('unset either KVORUM_ENDPOINTS or KVORUM_CLUSTER_NAME');
   });
 
   test('overrides the environment if its name comes from a flag', async () => {

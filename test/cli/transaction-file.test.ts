@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { UsageError } from '../../src/cli/terminal/exit-codes.js';
-import { parseTransaction } from '../../src/cli/terminal/transaction-file.js';
+import { parseTransaction } from '../../src/cli/transactions/transaction-file.js';
 
 const parse = (text: string): unknown => parseTransaction(Buffer.from(text), 'txn.yaml');
 const fileWith = (value: string): string => `success:\n  - put: k\n    value: ${value}\n`;
@@ -94,5 +94,44 @@ describe('the encoding', () => {
 
   test('must not be Windows-1252', () => {
     expect(() => parseTransaction(Buffer.from(text, 'latin1'), 'txn.yaml')).toThrow('txn.yaml is not valid UTF-8 text');
+  });
+});
+
+describe('JSON', () => {
+  const parseJson = (text: string, name = 'txn.json'): unknown => parseTransaction(Buffer.from(text), name);
+
+  test.each(['txn.json', 'stdin', 'txn.yaml'])('may have comments, which are no part of a value, in %s', (name) => {
+    const text = `// raise the seats
+      { "compare": [{ "key": 7, "value": { "!=": 1.0 }, "version": { ">": 2 } }], "success": [
+        { "put": "a", "value": 25 // was 10
+        },
+        { "put": "b", "value": true /* until March */ },
+        { "put": "c", "value": { "value": [1.10, null], "url": "a // b" } },
+        { "increment": "d", "by": 9007199254740993 }, { "max": "e", "value": 5 }, { "delete": { "prefix": 2024 } },
+      ] }`;
+    expect(parseJson(text, name)).toEqual({
+      compare: [{ key: '7', value: { '!=': '1.0' }, version: { '>': 2 } }],
+      success: [
+        { put: 'a', value: '25' },
+        { put: 'b', value: 'true' },
+        { put: 'c', value: '{"value":[1.10,null],"url":"a // b"}' },
+        ...[{ increment: 'd', by: 9007199254740993n }, { max: 'e', value: 5 }, { delete: { prefix: '2024' } }],
+      ],
+    });
+  });
+
+  test.each([
+    ['```json\n{}\n```', 'line 1: remove the Markdown code fence'],
+    ['{ "success": [\n{ "put": "a", "value": 1 2 }] }', 'line 2: invalid JSON'],
+    ['{ "success": [\n{ "put": "a", "value": null }] }', 'line 2: value is null'],
+    ['{ "success": [{ "get": "a" },\n\n{ "putt": "a" }] }', 'txn.json, line 3: '],
+    ['{ "success": [], "success": [] }', 'duplicate key "success"'],
+  ])('%j is rejected', (text, message) => {
+    expect(() => parseJson(text)).toThrow(message);
+  });
+
+  test('that is valid only as YAML cannot store a comment', () => {
+    expect(parseJson('{ success: [{ put: a, value: http://b }] }', 'stdin')).toBeDefined();
+    expect(() => parseJson('{ success: [{ put: a, value: 25 /* ten */ }] }', 'stdin')).toThrow('looks like a comment');
   });
 });

@@ -113,33 +113,3 @@ export function checkBenchFlags(flags: BenchFlags): void {
     throw new UsageError('--tls creates certificates for a temporary cluster, so it cannot be used with --endpoints');
   }
 }
-
-/** A warning for each given option that the run does not use. */
-export function unusedOptionWarnings(command: Command): string[] {
-  const unused = unusedFlags(command.opts<BenchFlags>());
-  return command.options.flatMap((option) => {
-    const name = option.attributeName() as keyof BenchFlags;
-    const reason = unused[name];
-    const isGiven = command.getOptionValueSource(name) === 'cli';
-    return isGiven && reason !== undefined ? [`${option.long} has no effect ${reason}`] : [];
-  });
-}
-
-function unusedFlags(flags: BenchFlags): Partial<Record<keyof BenchFlags, string>> {
-  if (flags.failover) {
-    const names = ['distribution', 'reads', 'rate', 'seconds', 'total', 'warmUp'];
-    return {
-      ...Object.fromEntries(names.map((name) => [name, 'with --failover'])),
-      // `lease` turns leader leases on, which lengthens a failover.
-      ...(flags.ops.includes('lease') ? {} : { ops: 'with --failover, unless it includes lease' }),
-      clients: 'on the number of writers with --failover',
-      ...(flags.valueBytes.length > 1 ? { valueBytes: 'after its first size with --failover' } : {}),
-    };
-  }
-  return {
-    rounds: 'without --failover',
-    ...(flags.endpoints === undefined ? {} : { nodes: 'with --endpoints', dataDir: 'with --endpoints' }),
-    ...(flags.ops.includes('mixed') ? {} : { reads: 'unless --ops includes mixed' }),
-    ...(flags.total === undefined ? {} : { seconds: 'with --total' }),
-  };
-}

@@ -1,6 +1,7 @@
 // Implements the `kvorum cert` subcommands and their output. Private keys are never printed.
 
 import { basename, dirname } from 'node:path';
+import { pathArgument, shellCommand } from '../../base/printed-command.js';
 import { assertNever } from '../../base/assert.js';
 import { caFilePaths } from '../../certificates/file-names.js';
 import { caClusterName } from '../../certificates/issue.js';
@@ -203,7 +204,7 @@ async function printNextSteps(directory: string, all: readonly IssuedFile[]): Pr
   if (requests.length > 0) {
     const certificateFiles = requests.map((name) => name.replace(/request$/, 'crt')).join(', ');
     await writeLine('copy the signing requests to the machine that has the CA key, and run there:');
-    await writeLine(`  kvorum cert sign ${requests.join(' ')}`);
+    await writeLine(shellCommand`  kvorum cert sign ${requests.map(pathArgument)}`);
     await writeLine(`then copy ${certificateFiles} and ca.crt back into ${directory}`);
   }
   const lastMs = Math.max(...all.map(({ expiresAtMs }) => expiresAtMs ?? 0));

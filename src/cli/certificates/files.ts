@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
-import { quoteForShell } from '../../base/shell.js';
+import { shellCommand } from '../../base/printed-command.js';
 import { decodePemText, readKey, type TextWithSource } from '../../certificates/pem.js';
 import { defaultCertDirectory } from '../../certificates/file-names.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -24,9 +24,9 @@ import { makeDirectory } from '../terminal/directories.js';
 import { ignoreInGit } from '../terminal/git-ignore.js';
 
 /** The command line to suggest to the user, with `--folder` unless it is the default. */
-export function suggestedCommand(subcommand: string, directory: string): string {
-  if (directory === defaultCertDirectory) return `kvorum cert ${subcommand}`;
-  return `kvorum cert ${subcommand} --folder ${quoteForShell(directory)}`;
+export function suggestedCommand(subcommand: string, directory: string, ...names: string[]): string {
+  const folder = directory === defaultCertDirectory ? [] : ['--folder', directory];
+  return shellCommand`kvorum cert ${subcommand} ${names} ${folder}`;
 }
 
 /** Creates the directory if it is missing, and keeps the keys that will be written to it out of Git. */
@@ -51,7 +51,7 @@ export function readKeyFile(path: string): KeyObject {
   const text = readText(path);
   if (!text.text.includes('ENCRYPTED')) return readKey(text);
   throw new UsageError(
-    `${path} is encrypted, and kvorum cert does not support passphrases: decrypt it first with openssl pkey -in ${path} -out …`,
+    `${path} is encrypted, and kvorum cert does not support passphrases: decrypt it first with ${shellCommand`openssl pkey -in ${path} -out <file>`}`,
   );
 }
 

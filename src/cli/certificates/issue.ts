@@ -128,7 +128,7 @@ function resolveClusterName(directory: string, file: ClusterFile | undefined, si
 function checkNotYetIssued(directory: string, name: string, files: IdentityFiles, isElsewhere: boolean): void {
   if (existsSync(files.certificate)) {
     throw new UsageError(
-      `${files.certificate} already exists: ${suggestedCommand(`renew ${name}`, directory)} issues a new one for the same key`,
+      `${files.certificate} already exists: ${suggestedCommand('renew', directory, name)} issues a new one for the same key`,
     );
   }
   if (!isElsewhere || !existsSync(files.request)) return;

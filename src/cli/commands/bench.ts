@@ -12,7 +12,7 @@ import { tokenOptions } from '../terminal/token.js';
 import { progressBar, Progress } from '../terminal/progress.js';
 import { runFailover, waitUntilHealthy } from '../bench/failover.js';
 import { runLoad, type LoadOptions, type LoadResult, type Workload } from '../bench/load.js';
-import { addBenchOptions, checkBenchFlags, unusedOptionWarnings, type BenchFlags } from '../bench/options.js';
+import { addBenchOptions, checkBenchFlags, type BenchFlags } from '../bench/options.js';
 import { startTemporaryCluster } from '../bench/temporary-cluster.js';
 import { findLocalProcesses, measureMemory, CpuMeter } from '../bench/processes.js';
 import {
@@ -39,9 +39,8 @@ export function addBenchCommand(program: Command): void {
   command.action(runBench);
 }
 
-async function runBench(flags: BenchFlags, command: Command): Promise<void> {
+async function runBench(flags: BenchFlags): Promise<void> {
   checkBenchFlags(flags);
-  for (const warning of unusedOptionWarnings(command)) printMessage(`warning: ${warning}`);
   const earlier = flags.compare === undefined ? undefined : readReport(flags.compare);
   const workloads = flags.valueBytes.flatMap((valueBytes) => workloadsFromFlags(flags, valueBytes));
   for (const workload of workloads) {

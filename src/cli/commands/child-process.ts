@@ -7,7 +7,7 @@ import type { Term } from '../../client/index.js';
 import { Supervisor } from '../../local/children/supervisor.js';
 import { escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { formatGuard } from '../terminal/guard.js';
+import { guardEnvVariables } from '../terminal/guard.js';
 import { exitCodeOfSignal, type Interruption } from '../terminal/interruption.js';
 
 /**
@@ -30,7 +30,8 @@ export async function runWhileLockHeld(
   const supervisor = new Supervisor();
   const stop = (): void => void supervisor.terminate(term.lease.ttlMs * killGraceTtlFraction);
   try {
-    const env = { ...process.env, ...buildEnvironment(term), ...connection };
+    const guards = guardEnvVariables(term, connection['KVORUM_ENDPOINTS'] === process.env['KVORUM_ENDPOINTS']);
+    const env = { ...process.env, ...buildEnvironment(term), ...guards, ...connection };
     const child = supervisor.spawn(program, args, { env, stdio: 'inherit' });
     interruption.forwardTo((signal) => supervisor.forwardSignal(signal));
     term.signal.addEventListener('abort', stop);
@@ -53,7 +54,6 @@ export async function runWhileLockHeld(
 
 function buildEnvironment(term: Term): Record<string, string> {
   return {
-    KVORUM_GUARD: formatGuard(term),
     KVORUM_LOCK_NAME: escapeKey(Buffer.from(term.name)),
     KVORUM_LOCK_KEY: escapeKey(Buffer.from(term.key)),
     KVORUM_LOCK_TOKEN: String(term.token),

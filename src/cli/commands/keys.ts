@@ -3,9 +3,9 @@
 import { Option, type Command } from 'commander';
 import type { ConsistencyLevel, RangeSelection } from '../../client/index.js';
 import { omitUndefined } from '../../client/calls/undefined-fields.js';
-import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import { tryDecodeUtf8, escapeBytes, escapeKey, parseKey, escapeLines } from '../../base/escapes.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
+import { checkPrefixEnds, literalPrefixOption } from '../terminal/literal-prefix.js';
 import {
   addClientFlags,
   integerParser,
@@ -41,7 +41,7 @@ export function addKeyCommands(program: Command): void {
   addCountCommand(program);
 }
 
-interface PutFlags extends ClientFlags, GuardFlags {
+interface PutFlags extends ClientFlags {
   readonly lease?: number;
   readonly ttl?: number;
   readonly ifRevision?: number;
@@ -49,7 +49,7 @@ interface PutFlags extends ClientFlags, GuardFlags {
 }
 
 function addPutCommand(program: Command): void {
-  addGuardFlag(addClientFlags(program.command('put')))
+  addClientFlags(program.command('put'))
     .description('write a key; prints the revision of the write')
     .argument('<key>', keyHelp, parseKey)
     .argument('<value>', 'the value, taken literally, or - to read its bytes from stdin')
@@ -74,9 +74,9 @@ function addPutCommand(program: Command): void {
         throw new UsageError('--lease cannot be used with --ttl');
       }
       const bytes = value === '-' ? await readStdin() : value;
-      const { ifRevision, ifAbsent, lease, ttl: ttlMs, guard, timeout: timeoutMs } = flags;
+      const { ifRevision, ifAbsent, lease, ttl: ttlMs, timeout: timeoutMs } = flags;
       const { revision } = await withClient(flags, (client) =>
-        client.put(key, bytes, omitUndefined({ ifRevision, ifAbsent, lease, ttlMs, guard, timeoutMs })),
+        client.put(key, bytes, omitUndefined({ ifRevision, ifAbsent, lease, ttlMs, timeoutMs })),
       );
       if (flags.json) await writeJson({ revision });
       else await writeLine(`revision ${revision}`);
@@ -106,21 +106,25 @@ function formatValueForTerminal(value: Uint8Array): string {
   return text === undefined ? escapeBytes(value) : escapeLines(text.replace(/\n$/, ''));
 }
 
+interface DeleteFlags extends ClientFlags, RangeFlags {
+  readonly all?: boolean;
+}
+
 function addDeleteCommand(program: Command): void {
-  addGuardFlag(addRangeFlags(addClientFlags(program.command('delete'))))
+  addRangeFlags(addClientFlags(program.command('delete')))
     .description('delete a key, or every key of a range; prints how many were deleted')
     .argument('[key]', keyHelp, parseKey)
-    .action(async (key: Uint8Array | undefined, flags: ClientFlags & RangeFlags & GuardFlags) => {
-      const range = rangeFromFlags(flags);
+    .addOption(new Option('--all', 'delete every key').conflicts(['prefix', 'start', 'end']))
+    .addOption(literalPrefixOption())
+    .action(async (key: Uint8Array | undefined, flags: DeleteFlags, command: Command) => {
+      const range = flags.all ? { start: '' } : rangeFromFlags(flags);
       if ((key === undefined) === (range === undefined)) {
-        throw new UsageError('give either a key or a range (--prefix, --start, --end)');
+        throw new UsageError('give either a key or a range (--prefix, --start, --end, --all)');
       }
-      if (flags.prefix?.length === 0) {
-        throw new UsageError("--prefix must not be empty; to delete every key give --start ''");
-      }
+      if (flags.prefix !== undefined) checkPrefixEnds(command, [flags.prefix]);
       const target = key ?? range ?? {};
       const { deleted, revision } = await withClient(flags, (client) =>
-        client.delete(target, omitUndefined({ guard: flags.guard, timeoutMs: flags.timeout })),
+        client.delete(target, { timeoutMs: flags.timeout }),
       );
       if (flags.json) await writeJson({ deleted, revision });
       else await writeLine(`deleted ${deleted}, revision ${revision}`);

@@ -5,6 +5,7 @@ import { availableParallelism } from 'node:os';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { shellCommand } from '../../base/printed-command.js';
 import { decodeFileText } from '../../base/file-text.js';
 import { membersMax } from '../../server/config/node-config.js';
 import { fullCoverageSeedsMin } from '../../sim/run/coverage.js';
@@ -231,7 +232,7 @@ function saveFailure(directory: string, failure: Failure, { plan, trace }: RunRe
     const planPath = join(directory, `${name}.json`);
     writeFileSync(planPath, writePlan(plan));
     writeFileSync(join(directory, `${name}.trace.txt`), `${(trace ?? []).join('\n')}\n`);
-    failure.files.push(`kvorum sim --replay ${planPath}`);
+    failure.files.push(shellCommand`kvorum sim --replay ${planPath}`);
   } catch (error) {
     printMessage(`the plan of seed ${failure.seed} cannot be written to ${directory}: ${errorMessage(error)}`);
   }
@@ -278,7 +279,7 @@ function chaosPlanMessage(text: string, path: string): string | undefined {
   try {
     const { seed, nodes, durationMs } = JSON.parse(text) as Record<string, unknown>;
     if (typeof seed !== 'number' || typeof nodes !== 'number' || typeof durationMs !== 'number') return undefined;
-    const command = `kvorum chaos --seed ${seed} --nodes ${nodes} --seconds ${durationMs / 1_000}`;
+    const command = shellCommand`kvorum chaos --seed ${seed} --nodes ${nodes} --seconds ${durationMs / 1_000}`;
     return `${path} is the plan of a chaos run on real processes; to repeat its faults, run ${command}`;
   } catch {
     return undefined;

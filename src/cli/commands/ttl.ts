@@ -5,7 +5,6 @@ import { escapeKey, parseKey } from '../../base/escapes.js';
 import { formatDuration } from '../../base/units.js';
 import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { NonZeroResultError, UsageError } from '../terminal/exit-codes.js';
-import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
 import {
   addClientFlags,
   durationOption,
@@ -18,14 +17,14 @@ import { missingKeyToJson, writeJson, writeLine } from '../terminal/output.js';
 import { keyHelp } from './keys.js';
 import { formatTtl } from './leases.js';
 
-interface TtlFlags extends ClientFlags, GuardFlags {
+interface TtlFlags extends ClientFlags {
   readonly set?: number;
   readonly remove?: boolean;
   readonly ifRevision?: number;
 }
 
 export function addTtlCommand(program: Command): void {
-  addGuardFlag(addClientFlags(program.command('ttl')))
+  addClientFlags(program.command('ttl'))
     .description('print the time left of a key, or change its TTL and keep its value')
     .argument('<key>', keyHelp, parseKey)
     .addOption(
@@ -56,8 +55,8 @@ async function printTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
 }
 
 async function changeTtl(key: Uint8Array, flags: TtlFlags): Promise<void> {
-  const { set: ttlMs = null, ifRevision, guard, timeout: timeoutMs } = flags;
-  const options = omitUndefined({ ifRevision, guard, timeoutMs });
+  const { set: ttlMs = null, ifRevision, timeout: timeoutMs } = flags;
+  const options = omitUndefined({ ifRevision, timeoutMs });
   const result = await withClient(flags, (client) => client.setTtl(key, ttlMs, options));
   if (result === undefined) return failForMissingKey(key, flags);
   if (flags.json) await writeJson(result);

@@ -2,29 +2,28 @@
 
 import type { Command } from 'commander';
 import { readFile } from 'node:fs/promises';
-import type { Entry, TransactionOutcome } from '../../client/index.js';
+import type { Entry, Transaction, TransactionOutcome } from '../../client/index.js';
 import { outcomeToJson } from '../../client/keys/json.js';
-import { omitUndefined } from '../../client/calls/undefined-fields.js';
 import { escapeBytes, escapeKey } from '../../base/escapes.js';
 import { exitCodes, UsageError } from '../terminal/exit-codes.js';
-import { addGuardFlag, type GuardFlags } from '../terminal/guard.js';
+import { checkPrefixEnds, literalPrefixOption } from '../terminal/literal-prefix.js';
 import { addClientFlags, readStdin, withClient, type ClientFlags } from '../terminal/options.js';
 import { writeJson, writeLine } from '../terminal/output.js';
 
 export function addTransactionCommand(program: Command): void {
-  addGuardFlag(addClientFlags(program.command('txn')))
+  addClientFlags(program.command('txn'))
     .description(
       'run a transaction: its success steps if every compare holds, otherwise its failure steps (exit code 4)',
     )
     .argument('<file>', 'YAML or JSON file with compare, success and failure; - reads it from stdin')
-    .action(async (file: string, flags: ClientFlags & GuardFlags) => {
+    .addOption(literalPrefixOption())
+    .action(async (file: string, flags: ClientFlags, command: Command) => {
       const bytes = file === '-' ? await readStdin() : await readTransactionFile(file);
       // Imported here so that other commands do not pay for loading the YAML parser.
-      const { parseTransaction } = await import('../terminal/transaction-file.js');
+      const { parseTransaction } = await import('../transactions/transaction-file.js');
       const transaction = parseTransaction(bytes, file === '-' ? 'stdin' : file);
-      const result = await withClient(flags, (client) =>
-        client.txn(transaction, omitUndefined({ guard: flags.guard, timeoutMs: flags.timeout })),
-      );
+      checkDeletedRanges(command, transaction);
+      const result = await withClient(flags, (client) => client.txn(transaction, { timeoutMs: flags.timeout }));
       // Same exit code as a failed conditional put, so that a script continues only after success.
       if (!result.succeeded) process.exitCode = exitCodes.conflict;
       if (flags.json) {
@@ -34,6 +33,20 @@ export function addTransactionCommand(program: Command): void {
       await writeLine(`${result.succeeded ? 'success' : 'failure'}, revision ${result.revision}`);
       for (const line of outcomeLines(result, '')) await writeLine(line);
     });
+}
+
+/** Applies the rules of `kvorum delete` to the ranges that a transaction deletes. */
+function checkDeletedRanges(command: Command, { success = [], failure = [] }: Transaction): void {
+  for (const step of [...success, ...failure]) {
+    if ('transaction' in step) checkDeletedRanges(command, step.transaction);
+    if (!('delete' in step) || typeof step.delete === 'string' || step.delete instanceof Uint8Array) continue;
+    const { prefix, start } = step.delete as { prefix?: string | Uint8Array; start?: string | Uint8Array };
+    if (prefix !== undefined) checkPrefixEnds(command, [prefix]);
+    if (start?.length !== 0) continue;
+    throw new UsageError(
+      'the start of a delete is empty, perhaps because a variable is unset: give it a value, or "\\u0000" in double quotes for the first possible key',
+    );
+  }
 }
 
 async function readTransactionFile(path: string): Promise<Uint8Array> {

@@ -1,6 +1,7 @@
 // Checks on the raw command line before it is parsed.
 
 import type { Command } from 'commander';
+import { maskCredentials } from '../../base/credentials.js';
 import { UsageError } from './exit-codes.js';
 
 /** Node decodes invalid UTF-8 as U+FFFD, and encodes an unpaired surrogate as U+FFFD too. */
@@ -14,7 +15,7 @@ export function checkArguments(argv: readonly string[]): void {
   const broken = argv.find((argument) => invalidUtf8Pattern.test(argument));
   if (broken === undefined) return;
   throw new UsageError(
-    `the argument ${JSON.stringify(broken.slice(0, 100))} contains bytes that are not UTF-8, which cannot be passed intact: in a key, write such a byte as \\xNN; for a value, give - and pass it on stdin`,
+    `the argument ${JSON.stringify(maskCredentials(broken).slice(0, 100))} contains bytes that are not UTF-8, which cannot be passed intact: in a key, write such a byte as \\xNN; for a value, give - and pass it on stdin`,
   );
 }
 

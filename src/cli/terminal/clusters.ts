@@ -6,6 +6,7 @@ import type { Command } from 'commander';
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { pathArgument, shellCommand } from '../../base/printed-command.js';
 import { parseJsonStrictly } from '../../base/json.js';
 import { decodeFileText } from '../../base/file-text.js';
 import { parseIdentityUri } from '../../certificates/identity.js';
@@ -13,7 +14,7 @@ import { decodePemText, readCertificates } from '../../certificates/pem.js';
 import { parseSubjectNames } from '../../certificates/x509.js';
 import { parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
-import { printMessage } from './output.js';
+import { correctedCommand } from './typed-line.js';
 
 /** One cluster's entry, with absolute paths. */
 export interface NamedCluster {
@@ -46,19 +47,21 @@ export function applyNamedCluster(command: Command): void {
   const missing = clusterOptionNames.filter((option) => !stronger.includes(command.getOptionValueSource(option) ?? ''));
   const cluster = loadNamedCluster(name, missing.includes('cert'));
   for (const option of missing) command.setOptionValueWithSource(option, cluster[option], 'config');
-  warnOfOtherEndpoints(command, name, cluster);
+  refuseOtherEndpoints(command, name, cluster);
 }
 
-/** A flag that overrides a variable is intended. Two flags or two variables that name different nodes may not be. */
-function warnOfOtherEndpoints(command: Command, name: string, cluster: NamedCluster): void {
+/** A flag may override a variable, but two flags or two variables must not name different nodes. */
+function refuseOtherEndpoints(command: Command, name: string, cluster: NamedCluster): void {
   const source = command.getOptionValueSource('endpoints');
   if (source !== command.getOptionValueSource('clusterName')) return;
   const endpoints = command.getOptionValue('endpoints') as readonly string[];
-  if (endpoints.every((endpoint) => cluster.endpoints.includes(endpoint))) return;
-  const setting = source === 'cli' ? '--endpoints' : 'KVORUM_ENDPOINTS';
-  printMessage(
-    `warning: connecting to ${endpoints.join(',')} from ${setting}, although the cluster ${name} is at ${cluster.endpoints.join(',')}`,
-  );
+  const addressOf = (endpoint: string): string => endpoint.replace(/^wss?:\/\//, '').toLowerCase();
+  if (endpoints.every((endpoint) => cluster.endpoints.map(addressOf).includes(addressOf(endpoint)))) return;
+  const problem = `names ${endpoints.join(',')}, but the cluster ${name} is at ${cluster.endpoints.join(',')}`;
+  if (source === 'env')
+    throw new UsageError(`KVORUM_ENDPOINTS ${problem}: unset either KVORUM_ENDPOINTS or KVORUM_CLUSTER_NAME`);
+  const corrected = correctedCommand(command, { omit: ({ option }) => option.name() === 'endpoints' });
+  throw new UsageError(`--endpoints ${problem}: omit either --cluster-name or --endpoints, as in: ${corrected}`);
 }
 
 /**
@@ -113,7 +116,7 @@ function readProtectedFile(path: string): Uint8Array {
     }
     if (account !== undefined && (mode & 0o022) !== 0) {
       throw new UsageError(
-        `${path} is writable by other users, who could redirect you to another cluster: run chmod go-w ${path}`,
+        `${path} is writable by other users, who could redirect you to another cluster: run ${shellCommand`chmod go-w ${pathArgument(path)}`}`,
       );
     }
     return readFileSync(descriptor);

@@ -1,6 +1,7 @@
 // Parses node addresses on the command line.
 
 import { InvalidArgumentError } from 'commander';
+import { maskCredentials } from '../../base/credentials.js';
 
 export const defaultDevPort = 7401;
 
@@ -19,6 +20,11 @@ export function parseEndpoints(text: string): string[] {
 }
 
 function parseList(text: string, pattern: RegExp): string[] {
+  // Checked before the split, because a password may contain a comma.
+  if (text.includes('@'))
+    throw new InvalidArgumentError(
+      'It must not contain a user or password: give host:port, and put a token in KVORUM_TOKEN.',
+    );
   const parts = text
     .split(',')
     .map((part) => part.trim())
@@ -29,7 +35,7 @@ function parseList(text: string, pattern: RegExp): string[] {
     const port = Number(match?.[1]);
     if (match === null || port < 1 || port > 65_535) {
       throw new InvalidArgumentError(
-        `"${part}" is not host:port with a port from 1 to 65535, for example 127.0.0.1:${defaultDevPort}.`,
+        `"${maskCredentials(part)}" is not host:port with a port from 1 to 65535, for example 127.0.0.1:${defaultDevPort}.`,
       );
     }
   }

@@ -4,12 +4,12 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { resolve } from 'node:path';
 import { storeLimits } from '../../client/engine/limits.js';
-import { connect, KvorumError, type ConsistencyLevel, type KvorumClient, type TlsOptions } from '../../client/index.js';
+import { connect, type ConsistencyLevel, type Guard, type KvorumClient, type TlsOptions } from '../../client/index.js';
 import { applyNamedCluster } from './clusters.js';
 import { defaultDevPort, parseEndpoints } from './endpoints.js';
 import { UsageError } from './exit-codes.js';
+import { runGuarded } from './guard.js';
 import { ownOptionsHeading, sharedOptionsHeading } from './help.js';
-import { printMessage } from './output.js';
 import { tokenOptions } from './token.js';
 
 /** Where a cluster of `kvorum dev` with default settings listens. */
@@ -29,6 +29,8 @@ export interface ClientFlags {
   readonly tokenVariable?: string | undefined;
   readonly timeout: number;
   readonly json?: boolean;
+  /** The locks that every write of the command needs. */
+  readonly guards?: readonly Guard[];
 }
 
 /** Adds the connection options, `--timeout` and `--json` to a command. */
@@ -154,8 +156,6 @@ function formatSeconds(milliseconds: number): string {
 export interface WithClientOptions {
   /** Wait for a leader when connecting. Commands such as `status` work without one. */
   readonly needsLeader?: boolean;
-  /** Report a leader that is connected but silent with `TIMEOUT`, as a request does, instead of `UNAVAILABLE`. */
-  readonly reportsTimeout?: boolean;
   /** Connect only to the endpoints, not to the other members. */
   readonly endpointsOnly?: boolean;
   /** Aborts the wait for a leader. */
@@ -166,13 +166,11 @@ export interface WithClientOptions {
 export async function withClient<T>(
   flags: ClientFlags,
   action: (client: KvorumClient) => Promise<T>,
-  { needsLeader = false, reportsTimeout = false, endpointsOnly, signal }: WithClientOptions = {},
+  { needsLeader = false, endpointsOnly, signal }: WithClientOptions = {},
 ): Promise<T> {
   const { endpoints, tokenVariable, timeout } = flags;
   const files = tlsOptionsFromFlags(flags);
   const token: ReturnType<typeof tokenOptions> = tokenVariable === undefined ? {} : tokenOptions(tokenVariable);
-  if (token.token !== undefined && process.env[`${tokenVariable}_FILE`] !== undefined)
-    printMessage(`warning: ${tokenVariable}_FILE is ignored, because ${tokenVariable} is set`);
   // A function, so that long-running commands pick up renewed certificate files.
   const tls = files && (() => files);
   const client = await connect({
@@ -183,11 +181,9 @@ export async function withClient<T>(
     timeoutMs: timeout,
     lazy: !needsLeader,
     signal,
-  }).catch((error: unknown) => {
-    throw reportsTimeout && KvorumError.is(error) && KvorumError.is(error.cause, 'TIMEOUT') ? error.cause : error;
   });
   try {
-    return await action(client);
+    return await runGuarded(client, flags.guards ?? [], () => action(client));
   } finally {
     await client.close();
   }

@@ -7,6 +7,7 @@ import { writeSync } from 'node:fs';
 import { styleText } from 'node:util';
 import { KvorumError } from '../../client/index.js';
 import { bytesToJson, escapeForTerminal, toJsonLine, escapeControls } from '../../base/escapes.js';
+import { maskInput } from './masking.js';
 
 /** One stored key as commands print it. */
 export interface PrintableEntry {
@@ -90,7 +91,7 @@ export function printMessage(text: string): void {
   if (droppedLineCount > 0)
     stderr.write(`(${droppedLineCount} lines were dropped because stderr was not being read)\n`);
   droppedLineCount = 0;
-  stderr.write(`${escapeForTerminal(text)}\n`);
+  stderr.write(`${escapeForTerminal(maskInput(text))}\n`);
 }
 
 /** How long an exiting process waits for its output to be read. */
@@ -100,7 +101,10 @@ const flushTimeoutMs = 1_000;
 export function printMessageSync(text: string): void {
   const endMs = performance.now() + flushTimeoutMs;
   const pause = new Int32Array(new SharedArrayBuffer(4));
-  for (let rest = Buffer.from(`${escapeForTerminal(text)}\n`); rest.length > 0 && performance.now() < endMs;) {
+  for (
+    let rest = Buffer.from(`${escapeForTerminal(maskInput(text))}\n`);
+    rest.length > 0 && performance.now() < endMs;
+  ) {
     try {
       rest = rest.subarray(writeSync(2, rest));
     } catch (error) {

@@ -20,6 +20,11 @@ export function tokenOptions(variable = 'KVORUM_TOKEN'): {
 export function tokenFromEnvironment(variable = 'KVORUM_TOKEN'): string | undefined {
   const [text, file] = [process.env[variable], process.env[`${variable}_FILE`]];
   if (text === undefined) return file === undefined ? undefined : readTokenFile(file);
+  if (file !== undefined) {
+    throw new UsageError(
+      `${variable} and ${variable}_FILE are both set, and may name different users: unset one of them`,
+    );
+  }
   const token = parseToken(text);
   if (token !== undefined) return token;
   throw new UsageError(

@@ -23,19 +23,20 @@ export type RejectFunction = (offset: number, message: string) => never;
 export type ReportFunction = (offset: number, message: string) => void;
 
 /** Fields that hold a key or a part of one. */
-const keyFields = new Set([
+export const keyFields = new Set([
   ...stepKindNames.filter((kind) => kind !== 'range' && kind !== 'transaction'),
   'key',
   'prefix',
   'start',
   'end',
 ]);
-const compareOperators = new Set(['=', '!=', '<', '>']);
+export const compareOperators = new Set(['=', '!=', '<', '>']);
 /**
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
  * YAML comments rarely start that way.
  */
 export const valueLikeCommentPattern = /^(?:\d|[0-9a-f]{6}\b)/i;
+const jsonCommentPattern = /(?:\s|^[\d.-]+|^true|^false)\/[/*]/;
 const base64Pattern = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/;
 
 export const quotingAdvice = 'if this is text, put it in quotes';
@@ -92,6 +93,16 @@ export function preserveScalarText(document: Document, reject: RejectFunction): 
           offset,
           `${name} would end before #${node.comment?.split(/\s/)[0]}, which YAML reads as a comment; ${quotingAdvice}`,
         );
+      } else if (
+        isScalar(node) &&
+        node.type === 'PLAIN' &&
+        jsonCommentPattern.test(node.source ?? '') &&
+        isInBraces(ancestors)
+      ) {
+        reject(
+          offset,
+          `${name} would include what looks like a comment, because the file is not valid JSON; ${quotingAdvice}`,
+        );
       } else if (isScalar(node) && (typeof node.value === 'number' || typeof node.value === 'boolean')) {
         node.value = node.source;
       } else if (node === null || (isScalar(node) && node.value === null)) {
@@ -117,6 +128,11 @@ function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
  */
 function mayBeCollection(name: string, ancestors: readonly unknown[]): boolean {
   return name === 'delete' || (name === 'value' && parentField(ancestors) === 'compare');
+}
+
+function isInBraces(ancestors: readonly unknown[]): boolean {
+  const parent = ancestors.at(-1);
+  return isMap(parent) && parent.flow === true;
 }
 
 function isLargeInteger(value: unknown, source = ''): boolean {

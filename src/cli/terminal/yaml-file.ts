@@ -89,7 +89,7 @@ export function findOffset(document: Document, path: YamlPath): number {
   return isNode(node) ? (node.range?.[0] ?? 0) : 0;
 }
 
-function decodeYamlText(bytes: Uint8Array, name: string): string {
+export function decodeYamlText(bytes: Uint8Array, name: string): string {
   try {
     // YAML defines a lone carriage return as a line break, but the parser does not treat it as one.
     return decodeFileText(bytes).replace(/\r(?!\n)/g, '\n');

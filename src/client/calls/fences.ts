@@ -16,14 +16,15 @@ const enclosingFences = ((globalThis as unknown as Record<symbol, FenceStorage |
 
 /** One run of a function under a lock. */
 export class Fence {
-  readonly lockName: string;
+  /** `undefined` if only the guard is known, as for a command that another process runs under its lock. */
+  readonly lockName: string | undefined;
   readonly guard: CommandGuard;
   /** `undefined` once the fence has ended, so that a context that outlives it does not retain the client. */
   #client: object | undefined;
   #writeCount = 0;
   #onDrained: (() => void) | undefined;
 
-  constructor(client: object, lockName: string, guard: CommandGuard) {
+  constructor(client: object, lockName: string | undefined, guard: CommandGuard) {
     this.#client = client;
     this.lockName = lockName;
     this.guard = guard;
@@ -67,11 +68,14 @@ export class FencedGuard implements Guard {
   readonly others: readonly CommandGuard[];
   /** Whether `first` is the caller's own. */
   readonly hasOwn: boolean;
+  /** Whether the write is inside the function of a `withLock` or `lead`. */
+  readonly isInsideLock: boolean;
   readonly #brand = true;
 
   constructor(first: CommandGuard, hasOwn: boolean, fences: readonly Fence[]) {
     this.first = first;
     this.hasOwn = hasOwn;
+    this.isInsideLock = fences.some(({ lockName }) => lockName !== undefined);
     this.others = fences
       .map(({ guard }) => guard)
       .filter(({ key, createRevision }) => key !== first.key || createRevision !== first.createRevision);

@@ -8,7 +8,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /**
  * Returns `options` unchanged if they have endpoints. Otherwise an explicit `tls` overrides the TLS
- * variables, and an explicit `token` or `tokenFile` overrides KVORUM_TOKEN, which overrides KVORUM_TOKEN_FILE.
+ * variables, and an explicit `token` or `tokenFile` overrides KVORUM_TOKEN and KVORUM_TOKEN_FILE.
  */
 export function withEnvironment(options: ConnectOptions, environment: Environment): ConnectOptions {
   if (options.endpoints !== undefined) return options;
@@ -25,8 +25,14 @@ export function withEnvironment(options: ConnectOptions, environment: Environmen
     );
   }
   const [token, tokenFile] = [read('KVORUM_TOKEN'), read('KVORUM_TOKEN_FILE')];
+  const hasOwnToken = (options.token ?? options.tokenFile) !== undefined;
+  if (!hasOwnToken && token !== undefined && tokenFile !== undefined) {
+    throw check.invalidArgumentError(
+      'KVORUM_TOKEN and KVORUM_TOKEN_FILE are both set, and may name different users: unset one of them',
+    );
+  }
   const variable = token !== undefined ? { token } : tokenFile !== undefined ? { tokenFile } : {};
-  const given = { ...options, endpoints, ...((options.token ?? options.tokenFile) === undefined ? variable : {}) };
+  const given = { ...options, endpoints, ...(hasOwnToken ? {} : variable) };
   const [ca, cert, key] = [read('KVORUM_CA'), read('KVORUM_CERT'), read('KVORUM_CERT_KEY')];
   const servername = read('KVORUM_SERVERNAME');
   if (options.tls !== undefined || (ca ?? cert ?? key ?? servername) === undefined) return given;

@@ -128,7 +128,7 @@ export class GuardedWrites {
   async #explain(error: KvorumError, guard: Guard, { guard: given }: WriteOptions): Promise<KvorumError> {
     if (error.code !== 'GUARD_FAILED') return error;
     const explained = await this.#onGuardFailed(guard, error);
-    if (!FencedGuard.is(given) || (given.hasOwn && guard === given.first)) return explained;
+    if (!FencedGuard.is(given) || !given.isInsideLock || (given.hasOwn && guard === given.first)) return explained;
     const { message, outcome, details } = explained;
     return new KvorumError('GUARD_FAILED', `${message}; ${fenceAdvice}`, { outcome, details });
   }

@@ -1,10 +1,8 @@
 // Formats the command that deletes a sealed stream, for the errors that name it.
 
-import { escapeKey } from '../../base/escapes.js';
-import { quoteForShell } from '../../base/shell.js';
+import { keyArgument, shellCommand } from '../../base/printed-command.js';
 
 /** `options` go before the arguments. The command reads both names with the escapes of a key. */
 export function formatDiscardCommand(prefix: string, stream: string, options: readonly string[] = []): string {
-  const names = [prefix, stream].map((name) => escapeKey(Buffer.from(name)));
-  return ['kvorum', 'log', 'discard-partial', ...options, ...names].map(quoteForShell).join(' ');
+  return shellCommand`kvorum log discard-partial ${options} ${keyArgument(prefix)} ${keyArgument(stream)}`;
 }

@@ -39,7 +39,7 @@ import type {
   DeadLetterPage,
   DeadLetterSelection,
   Handle,
-  QueueLimits,
+  QueueLimitChanges,
   QueueLimitStatus,
   RetryTaskOptions,
   StartedHandle,
@@ -201,7 +201,7 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     return this.#admin.counts();
   }
 
-  limit(limits: QueueLimits): Promise<void> {
+  limit(limits: QueueLimitChanges): Promise<void> {
     return this.#write(() => this.#admin.limit(limits));
   }
 

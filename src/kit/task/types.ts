@@ -511,6 +511,9 @@ export interface QueueLimits {
   readonly perMs?: number;
 }
 
+/** The argument of `limit`: the limits to set, with `null` for one to remove. `starts: null` needs no `perMs`. */
+export type QueueLimitChanges = { readonly [Name in keyof QueueLimits]?: QueueLimits[Name] | null };
+
 /** A handler that still runs although its attempt is over, because it ignores its aborted signal. */
 export interface OverdueHandler {
   /** The id of its task. */
@@ -583,10 +586,10 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
   /** Counts the tasks in each state. Its cost grows with their number. */
   counts(): Promise<TaskCounts>;
   /**
-   * Replaces the limits of the queue, for all workers and until the next call; `{}` removes them. It does not end a
-   * `pause`.
+   * Sets the given limits for all workers of the queue, and keeps the others. `null` removes a limit, and `{}` removes
+   * them all. It does not end a `pause`.
    */
-  limit(limits: QueueLimits): Promise<void>;
+  limit(limits: QueueLimitChanges): Promise<void>;
   /** Reads the limits, and whether the queue is paused. */
   limits(): Promise<QueueLimitStatus>;
   /** Once this has resolved, no worker claims a task until `resume`. Running tasks go on. Fails as `limit` does. */

@@ -351,7 +351,11 @@ describe('errors with --json', () => {
     ['a wrong option', ['put', 'a', 'b', '--ttl', '5'], { message: expect.stringContaining('5s') as string }],
     ['two that exclude each other', ['delete', 'a', '--prefix', 'b'], { code: 'USAGE', exitCode: 2 }],
     ['lost bytes', ['get', '\ufffd'], { code: 'USAGE', exitCode: 2 }],
-    ['an argument that the client refuses', ['put', '', 'b'], { code: 'INVALID_ARGUMENT', exitCode: 2 }],
+    [
+      'an argument that the client refuses',
+      ['count', '--start', 'b', '--end', 'a'],
+      { code: 'INVALID_ARGUMENT', exitCode: 2 },
+    ],
     ['a node that refuses', ['get', 'a', '--revision', '999999'], { code: 'FUTURE_REVISION', exitCode: 1 }],
     ['another command', ['sim', '--replay', 'no such plan'], { code: 'USAGE', exitCode: 2 }],
     ['a folder', ['bench', '--data-dir', '/dev/null/x'], { code: 'INTERNAL', exitCode: 1 }],
@@ -452,7 +456,7 @@ describe('invalid input', () => {
     await shared.client.put('kept', '1');
     const { code, stdout, stderr } = await kvorum(['delete', '--prefix', '']);
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
-    expect(stderr).toContain("--prefix must not be empty; to delete every key give --start ''");
+    expect(stderr).toContain('if you mean every key, give --all');
     expect((await kvorum(['get', 'kept'])).stdout).toBe('1');
   });
 
@@ -495,16 +499,15 @@ describe('bench', () => {
     expect(stderr).toMatch(/error UNAVAILABLE: no request succeeded for 2 s while .*ECONNREFUSED/);
   });
 
-  test('warns of unused options and of workloads that --compare lacks before it connects', async () => {
+  test('warns of workloads that --compare lacks before it connects', async () => {
     const [port] = await freePorts(1);
     const file = join(temporaryDirectory(), 'before.json');
     const workload = { operation: 'put', clients: 1, valueBytes: 256, distribution: 'sequential' };
     const result = { ...workload, operationsPerSecond: 1, p99Ms: 1, processorMicroseconds: 1 };
     writeFileSync(file, JSON.stringify({ machine: {}, settings: {}, results: [result] }));
-    const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '100ms', '--nodes', '5'];
+    const where = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '100ms'];
     const { stderr } = await runCommand(['bench', ...where, '--ops', 'put', '--clients', '1,8', '--compare', file]);
-    expect(stderr.split('\n').slice(0, 2)).toEqual([
-      'warning: --nodes has no effect with --endpoints',
+    expect(stderr.split('\n').slice(0, 1)).toEqual([
       `warning: ${file} has no result for put, 8 clients, 256 bytes, so it is not compared`,
     ]);
   });

@@ -31,7 +31,9 @@ afterAll(cleanUpAll);
 /** No stall that a test survives can expire a lease of this length. */
 const ttlMs = 2 * waitTimeoutMs;
 const withLongTtl = ([verb = '', ...rest]: readonly string[]): string[] =>
-  ['lock', 'elect'].includes(verb) ? [verb, '--ttl', `${ttlMs}ms`, ...rest] : [verb, ...rest];
+  ['lock', 'elect'].includes(verb) && !rest.includes('--observe')
+    ? [verb, '--ttl', `${ttlMs}ms`, ...rest]
+    : [verb, ...rest];
 
 const kvorum = (...parts: readonly string[]): Promise<CommandResult> =>
   runCommand(withLongTtl(parts), { environment: shared.environment });

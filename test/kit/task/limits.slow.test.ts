@@ -30,6 +30,17 @@ test('the running limit applies to all workers together, and they reach it', asy
   expect([peak, f.errors]).toEqual([3, []]);
 });
 
+test('a limit keeps the others, and null removes it', async () => {
+  await using f = await setUp();
+  const status = { isPaused: false, ignoredBy: 0 };
+  await f.jobs.limit({ running: 1 });
+  await f.jobs.limit({ starts: 2, perMs: 3 });
+  await f.jobs.limit({ running: 4 });
+  expect(await f.jobs.limits()).toEqual({ running: 4, starts: 2, perMs: 3, ...status });
+  await f.jobs.limit({ starts: null });
+  expect(await f.jobs.limits()).toEqual({ running: 4, ...status });
+});
+
 test('invalid limits stop claims until they are repaired, but no running handler', async () => {
   await using f = await setUp();
   const signals: AbortSignal[] = [];
@@ -138,11 +149,23 @@ test('running: 0 pauses until resume', async () => {
   await results(handles);
 });
 
+test('a limit keeps the others, and null removes it', async () => {
+  await using f = await setUp();
+  const status = { isPaused: false, ignoredBy: 0 };
+  await f.jobs.limit({ running: 1 });
+  await f.jobs.limit({ starts: 2, perMs: 3 });
+  await f.jobs.limit({ running: 4 });
+  expect(await f.jobs.limits()).toEqual({ running: 4, starts: 2, perMs: 3, ...status });
+  await f.jobs.limit({ starts: null });
+  expect(await f.jobs.limits()).toEqual({ running: 4, ...status });
+});
+
 test('invalid limits are refused with the cause', async () => {
   await using f = await setUp();
   for (const [limits, cause] of [
     [{ running: -1 }, 'running must be an integer 0'],
     [{ starts: 5 }, 'starts and perMs together'],
+    [{ starts: null, perMs: 5 }, 'starts and perMs together'],
     [{ starts: 0, perMs: 1 }, 'starts must be'],
     [{ starts: 1, perMs: 0.5 }, 'perMs must be'],
     [{ parallel: 1 }, 'parallel'],

@@ -1,6 +1,7 @@
 // Defines `kvorum access` and its subcommands. The YAML library is loaded only for `export` and `apply`.
 
 import type { Command } from 'commander';
+import { literalPrefixOption } from '../../terminal/literal-prefix.js';
 import { addClientFlags, durationOption, type ClientFlags } from '../../terminal/options.js';
 import type { ApplyFlags } from './apply.js';
 import { runCheck } from './check.js';
@@ -41,5 +42,8 @@ export function addAccessCommands(program: Command): void {
     .description('make the users and roles match a file in one atomic step; those that it omits are removed')
     .argument('<file>', 'YAML or JSON as export writes it, or - for stdin')
     .option('--dry-run', 'print the changes without making them')
-    .action(async (file: string, flags: ApplyFlags) => (await import('./apply.js')).runApply(file, flags));
+    .addOption(literalPrefixOption())
+    .action(async (file: string, flags: ApplyFlags, command: Command) =>
+      (await import('./apply.js')).runApply(file, flags, command),
+    );
 }

@@ -1,14 +1,17 @@
 // `kvorum access export` and `apply`: the users and roles as one file.
 
+import type { Command } from 'commander';
 import { readFile, stat } from 'node:fs/promises';
 import { diffDefinitions, parseDefinitions } from '../../../client/access/difference.js';
 import { KvorumError, type AccessTable } from '../../../client/index.js';
 import { AtomicFile } from '../../backups/atomic-file.js';
 import { toJsonLine } from '../../../base/escapes.js';
 import { UsageError } from '../../terminal/exit-codes.js';
+import { checkPrefixEnds } from '../../terminal/literal-prefix.js';
 import { readStdin, type ClientFlags } from '../../terminal/options.js';
 import { printMessage, failOnStdoutWriteError, writeData, writeJson, writeLine } from '../../terminal/output.js';
 import { parseAccessFile, tableToJson, tableToYaml, withoutTokenHashes, type AccessFile } from './file.js';
+import { listNewPrefixes } from './grants.js';
 import { withAccessApi } from './shared.js';
 
 export interface ApplyFlags extends ClientFlags {
@@ -38,7 +41,7 @@ export async function runExport(path: string, flags: ClientFlags): Promise<void>
   }
 }
 
-export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
+export async function runApply(path: string, flags: ApplyFlags, command: Command): Promise<void> {
   const name = path === '-' ? 'stdin' : path;
   const file = parseAccessFile(path === '-' ? await readStdin() : await readFileOrStdin(path), name);
   const { dryRun = false } = flags;
@@ -50,6 +53,7 @@ export async function runApply(path: string, flags: ApplyFlags): Promise<void> {
     // Check the version only if there are changes. A file that is already applied then causes no conflict, so
     // the command can be repeated.
     if (found.length > 0) checkVersion(table, file, name);
+    checkPrefixEnds(command, listNewPrefixes(table, file.roles));
     const after =
       dryRun || found.length === 0
         ? table

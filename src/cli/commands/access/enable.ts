@@ -1,12 +1,13 @@
-// `kvorum access enable`: turns access control on, and names the members that have not applied that. Such a member
+// `kvorum access enable`: turns access control on, and fails unless every member has applied that. Such a member
 // serves stale reads without credentials for as long as it is cut off.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KvorumClient } from '../../../client/index.js';
 import { Deadline } from '../../deadline.js';
 import { omitUndefined } from '../../../client/calls/undefined-fields.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
 import { withClient } from '../../terminal/options.js';
-import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
+import { writeJson, writeLine } from '../../terminal/output.js';
 import type { AccessChangeFlags } from './shared.js';
 
 /** How long members get to apply the change. */
@@ -21,8 +22,9 @@ export async function runEnable(flags: AccessChangeFlags): Promise<void> {
   });
   await (flags.json ? writeJson({ version, pendingMembers }) : writeLine(`access control is on (version ${version})`));
   if (pendingMembers.length === 0) return;
-  printMessage(
-    `warning: not confirmed by ${pendingMembers.join(', ')}. Until it catches up, such a member serves serializable reads of its old data without credentials. Reconnect or remove it, and run this command again`,
+  throw new NonZeroResultError(
+    'unavailable',
+    `access control is on, but not confirmed by ${pendingMembers.join(', ')}. Until it catches up, such a member serves serializable reads of its old data without credentials. Reconnect or remove it, and run this command again`,
   );
 }
 

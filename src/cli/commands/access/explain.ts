@@ -1,6 +1,6 @@
 // `kvorum access explain` and `whoami`: what a user may do, and who the caller is.
 
-import { Argument, type Command } from 'commander';
+import { Argument, Option, type Command } from 'commander';
 import type { AccessQuestion } from '../../../client/index.js';
 import { omitUndefined } from '../../../client/calls/undefined-fields.js';
 import { addRangeFlags, keyHelp, rangeFromFlags, type RangeFlags } from '../keys.js';
@@ -16,6 +16,7 @@ type AccessRight = AccessQuestion['right'];
 
 interface ExplainFlags extends ClientFlags, RangeFlags {
   readonly user?: string;
+  readonly all?: boolean;
 }
 
 export function addExplainCommands(access: Command): void {
@@ -28,6 +29,7 @@ export function addExplainCommands(access: Command): void {
       new Argument('<right>', 'read, write, backup or operate').choices(['read', 'write', 'backup', 'operate']),
     )
     .argument('[key]', keyHelp, parseKey)
+    .addOption(new Option('--all', 'ask about every key').conflicts(['prefix', 'start', 'end']))
     .option('--user <name>', 'the user to check (default: you)')
     .action(runExplain);
 }
@@ -61,14 +63,19 @@ async function runExplain(right: AccessRight, key: Uint8Array | undefined, flags
   if (grants.length > 1) for (const grant of grants) await writeLine(`  ${grant.role}: ${describeGrant(grant)}`);
 }
 
-function selectKeys(right: AccessRight, key: Uint8Array | undefined, flags: RangeFlags): Omit<AccessQuestion, 'right'> {
-  const given = [key, rangeFromFlags(flags)].filter((each) => each !== undefined).length;
+function selectKeys(
+  right: AccessRight,
+  key: Uint8Array | undefined,
+  flags: ExplainFlags,
+): Omit<AccessQuestion, 'right'> {
+  const given = [key, rangeFromFlags(flags), flags.all].filter((each) => each !== undefined).length;
   if (right === 'backup' || right === 'operate') {
     if (given > 0) throw new UsageError(`${right} does not depend on keys; omit the key and the range`);
     return {};
   }
-  if (given !== 1) throw new UsageError(`${right} needs either a key, or --prefix, or --start and --end`);
+  if (given !== 1) throw new UsageError(`${right} needs either a key, or --prefix, or --start and --end, or --all`);
   const { prefix, start = '', end } = flags;
   if (key !== undefined) return { key };
+  if (flags.all) return { prefix: '' };
   return prefix === undefined ? omitUndefined({ start, end }) : { prefix };
 }

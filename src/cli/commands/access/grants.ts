@@ -1,6 +1,6 @@
-// Prints grants as text and as JSON.
+// Prints grants as text and as JSON, and compares them.
 
-import type { AccessGrant } from '../../../client/index.js';
+import type { AccessGrant, AccessRoleDefinition, AccessTable } from '../../../client/index.js';
 import type { BytesLike } from '../../../client/options.js';
 import { tryDecodeUtf8, escapeKey, escapeControls } from '../../../base/escapes.js';
 
@@ -33,4 +33,26 @@ export function describeGrant(grant: AccessGrant): string {
     return bound === undefined ? [] : [`${name} ${escapeKey(boundToBytes(bound)) || '""'}`];
   });
   return [right, ...bounds].join(' ');
+}
+
+/** Whether the prefixes among `others` give each right of `grant` to all of its keys. */
+export function isCovered(grant: AccessGrant, others: readonly AccessGrant[]): boolean {
+  // Only the empty prefix covers a range without an end.
+  const bounds = grant.start === undefined ? [grant.key ?? grant.prefix ?? ''] : [grant.start, grant.end ?? ''];
+  const covering = others.filter(({ prefix }) => {
+    if (prefix === undefined) return false;
+    const start = boundToBytes(prefix);
+    return bounds.every((bound) => boundToBytes(bound).subarray(0, start.length).equals(start));
+  });
+  return (['read', 'write'] as const).every((right) => !grant[right] || covering.some((other) => other[right]));
+}
+
+/** The prefixes of the roles' grants, except for the grants that the table already has. */
+export function listNewPrefixes(table: AccessTable, roles: readonly AccessRoleDefinition[]): Uint8Array[] {
+  const existing = new Map(table.roles.map(({ name, grants }) => [name, new Set(grants.map(describeGrant))]));
+  return roles.flatMap(({ name, grants = [] }) =>
+    grants.flatMap((grant) =>
+      grant.prefix === undefined || existing.get(name)?.has(describeGrant(grant)) ? [] : [boundToBytes(grant.prefix)],
+    ),
+  );
 }

@@ -1,25 +1,19 @@
 // `kvorum access role`: lists, stores and removes roles.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type {
-  Access,
-  AccessChangeOptions,
-  AccessGrant,
-  AccessVerb,
-  AccessVersion,
-  CallOptions,
-  Kvorum,
-} from '../../../client/index.js';
-import { connectBeforeAdvisoryRead } from '../../advisory-read.js';
+import { checkName } from '../../../client/access/arguments.js';
+import type { AccessGrant, AccessVerb } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
 import { parseKey } from '../../../base/escapes.js';
+import { checkPrefixEnds, literalPrefixOption } from '../../terminal/literal-prefix.js';
 import { addClientFlags, choiceListParser, type ClientFlags } from '../../terminal/options.js';
-import { describeGrant, grantToJson } from './grants.js';
+import { describeGrant, grantToJson, isCovered, listNewPrefixes } from './grants.js';
 import {
   applyChange,
+  applyChangeToTable,
   addAccessChangeCommand,
+  refuseLosses,
   repeatableParser,
-  warnOfLosses,
   withAccessApi,
   type AccessChangeFlags,
 } from './shared.js';
@@ -45,7 +39,7 @@ export function addRoleCommands(access: Command): void {
     .action(printRoles);
   const prefixes = repeatableParser(parsePrefix);
   addAccessChangeCommand(role, 'put')
-    .description('create or replace a role; for grants on single keys or ranges, use access apply')
+    .description('create a role, or set its grants and verbs; for grants on single keys or ranges, use access apply')
     .argument('<name>', 'the name of the role')
     .option('--read <prefix>', 'allow reading this prefix; repeatable', prefixes)
     .option('--write <prefix>', 'allow plain puts and deletes in this prefix; repeatable', prefixes)
@@ -60,6 +54,8 @@ export function addRoleCommands(access: Command): void {
       'allow backup (which reads everything) or operate (compact, scrub, upgrade, change members); repeatable',
       repeatableParser(choiceListParser<AccessVerb>(['backup', 'operate'])),
     )
+    .option('--replace', 'take away the grants and verbs that are not named')
+    .addOption(literalPrefixOption())
     .action(putRole);
   addAccessChangeCommand(role, 'remove')
     .description('remove a role, and revoke it from all users that have it')
@@ -69,23 +65,17 @@ export function addRoleCommands(access: Command): void {
     );
 }
 
-function putRole(name: string, flags: PutFlags): Promise<void> {
-  const definition = { name, grants: grantsFromFlags(flags), verbs: flags.verb };
-  const readLosses = async (access: Access, options: CallOptions): Promise<string[]> => {
-    const roles = await access.roles(options);
-    const { grants = [], verbs = [] } = roles.find((role) => role.name === name) ?? {};
-    const kept = new Set(definition.grants.map(describeGrant));
-    const lostGrants = grants.map(describeGrant).filter((grant) => !kept.has(grant));
-    return [
-      ...lostGrants.map((grant) => `the grant ${grant}`),
-      ...verbs.filter((verb) => flags.verb?.includes(verb) !== true).map((verb) => `the verb ${verb}`),
-    ];
-  };
-  const put = async (access: Access, options: AccessChangeOptions, client: Kvorum): Promise<AccessVersion> => {
-    await warnOfLosses(client, `the role ${name}`, readLosses, 'put replaces all grants and verbs');
+function putRole(name: string, flags: PutFlags, command: Command): Promise<void> {
+  const definition = { name: checkName(name, 'role'), grants: grantsFromFlags(flags), verbs: flags.verb ?? [] };
+  return applyChangeToTable(flags, `stored the role ${name}`, (access, table, options) => {
+    checkPrefixEnds(command, listNewPrefixes(table, [definition]));
+    const { grants = [], verbs = [] } = table.roles.find((role) => role.name === name) ?? {};
+    refuseLosses(command, `the role ${name}`, [
+      ...grants.filter((grant) => !isCovered(grant, definition.grants)).map((one) => `the grant ${describeGrant(one)}`),
+      ...verbs.filter((verb) => !definition.verbs.includes(verb)).map((verb) => `the verb ${verb}`),
+    ]);
     return access.putRole(definition, options);
-  };
-  return applyChange(flags, `stored the role ${name}`, put, connectBeforeAdvisoryRead);
+  });
 }
 
 /** Rejects an empty prefix, so that an unset shell variable cannot grant every key. */

@@ -1,18 +1,20 @@
 // Helpers for the subcommands of `kvorum access`: connecting, applying changes to users and roles, and
 // parsing repeatable options.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { Access, AccessChangeOptions, AccessVersion, CallOptions, Kvorum } from '../../../client/index.js';
-import { omitUndefined } from '../../../client/calls/undefined-fields.js';
-import { tryAdvisoryRead } from '../../advisory-read.js';
 import {
-  addClientFlags,
-  integerParser,
-  withClient,
-  type ClientFlags,
-  type WithClientOptions,
-} from '../../terminal/options.js';
-import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
+  KvorumError,
+  type Access,
+  type AccessChangeOptions,
+  type AccessTable,
+  type AccessVersion,
+} from '../../../client/index.js';
+import { omitUndefined } from '../../../client/calls/undefined-fields.js';
+import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { addClientFlags, integerParser, withClient, type ClientFlags } from '../../terminal/options.js';
+import { writeJson, writeLine } from '../../terminal/output.js';
+import { correctedCommand } from '../../terminal/typed-line.js';
 
 export interface AccessChangeFlags extends ClientFlags {
   readonly ifVersion?: number;
@@ -32,30 +34,47 @@ export function addAccessChangeCommand(group: Command, name: string): Command {
 export async function applyChange(
   flags: AccessChangeFlags,
   done: string,
-  action: (access: Access, options: AccessChangeOptions, client: Kvorum) => Promise<AccessVersion>,
-  connection?: WithClientOptions,
+  action: (access: Access, options: AccessChangeOptions) => Promise<AccessVersion>,
 ): Promise<void> {
   const options = omitUndefined({ ifVersion: flags.ifVersion });
-  const { version } = await withClient(flags, (client) => action(client.access, options, client), connection);
+  const { version } = await withClient(flags, (client) => action(client.access, options));
   await (flags.json ? writeJson({ version }) : writeLine(`${done} (version ${version})`));
 }
 
-/** Warns of what a `put` is about to remove. `readLosses` compares it with the current user or role. */
-export async function warnOfLosses(
-  client: Kvorum,
-  subject: string,
-  readLosses: (access: Access, options: CallOptions) => Promise<readonly string[]>,
-  advice: string,
+/** The longest pause before a change is retried. It is random, so that parallel commands take turns. */
+const retryPauseMsMax = 50;
+
+/**
+ * Like `applyChange`, for a change that depends on the current users and roles. The write is conditional on the version
+ * that was read, so it cannot bring back what was just revoked.
+ */
+export function applyChangeToTable(
+  flags: AccessChangeFlags,
+  done: string,
+  action: (access: Access, table: AccessTable, options: AccessChangeOptions) => Promise<AccessVersion>,
 ): Promise<void> {
-  const losses = await tryAdvisoryRead(client, {
-    subject: `the check of what ${subject} loses`,
-    advice,
-    needs: 'root',
-    // The change itself then reports the missing right.
-    isQuietWithoutRights: true,
-    read: (options) => readLosses(client.access, options),
+  const endMs = performance.now() + flags.timeout;
+  return applyChange(flags, done, async (access, { ifVersion }) => {
+    for (;;) {
+      const table = await access.table();
+      try {
+        return await action(access, table, { ifVersion: ifVersion ?? table.version });
+      } catch (error) {
+        if (!KvorumError.is(error, 'CONFLICT') || ifVersion !== undefined || performance.now() >= endMs) throw error;
+      }
+      await sleep(Math.random() * retryPauseMsMax);
+    }
   });
-  if (losses?.length) printMessage(`warning: ${subject} loses ${losses.join(', ')}; ${advice}`);
+}
+
+/** Refuses a `put` that would take rights away, unless it has `--replace`. */
+export function refuseLosses(command: Command, subject: string, losses: readonly string[]): void {
+  if (losses.length === 0 || command.getOptionValue('replace') === true) return;
+  const replacing = correctedCommand(command, { add: ['--replace'] });
+  throw new NonZeroResultError(
+    'conflict',
+    `${subject} would lose ${losses.join(', ')}, so nothing was changed; also name what it should keep, or to take the rest away, run: ${replacing}`,
+  );
 }
 
 /** A parser for an option that may be given several times. */

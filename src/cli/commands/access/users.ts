@@ -2,26 +2,19 @@
 
 import { InvalidArgumentError, type Command } from 'commander';
 import { checkName } from '../../../client/access/arguments.js';
-import {
-  KvorumError,
-  type Access,
-  type AccessChangeOptions,
-  type AccessVersion,
-  type CallOptions,
-  type Kvorum,
-} from '../../../client/index.js';
-import { connectBeforeAdvisoryRead } from '../../advisory-read.js';
+import type { AccessTable, AccessUser } from '../../../client/index.js';
 import { writeRow } from '../kit/shared.js';
-import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { NonZeroResultError, UsageError } from '../../terminal/exit-codes.js';
 import { addClientFlags, integerParser, type ClientFlags } from '../../terminal/options.js';
 import { printMessage } from '../../terminal/output.js';
 import { readPassword } from './password.js';
 import {
   applyChange,
+  applyChangeToTable,
   addAccessChangeCommand,
+  refuseLosses,
   repeatableParser,
   splitList,
-  warnOfLosses,
   withAccessApi,
   type AccessChangeFlags,
 } from './shared.js';
@@ -29,16 +22,17 @@ import {
 /** `undefined` removes the limit. */
 type UserLimitEntry = readonly [name: string, value: number | undefined];
 
+type LimitChanges = Readonly<Record<string, number | undefined>>;
+
 interface PutFlags extends AccessChangeFlags {
   readonly role?: string[];
   readonly limit?: UserLimitEntry[];
+  readonly replace?: boolean;
 }
 
 const nameHelp = 'the name of the user';
 const limitNames = ['sessions', 'leases', 'connections', 'streams', 'requestsPerSecond', 'writeBytesPerSecond'];
 const limitNamesHelp = `${limitNames.slice(0, -1).join(', ')} or ${limitNames.at(-1)}`;
-/** How often `user limit` reads the users again because another change came first. */
-const conflictsMax = 10;
 
 export function addUserCommands(access: Command): void {
   const user = access.command('user').alias('users').description('list and change users');
@@ -46,14 +40,15 @@ export function addUserCommands(access: Command): void {
     .description('list users: name, roles, whether it has a password, and limits, separated by tabs')
     .action(printUsers);
   addAccessChangeCommand(user, 'put')
-    .description('create a user, or replace its roles and limits; its password and tokens stay')
+    .description('create a user, or set its roles and limits; its other limits, its password and its tokens stay')
     .argument('<name>', `${nameHelp}; the user of a certificate has the certificate's name`)
     .option('--role <name>', 'a role of the user, or root; repeatable', repeatableParser(splitList))
     .option(
       '--limit <name=n>',
-      `a limit: ${limitNamesHelp}; repeatable`,
-      repeatableParser((text) => splitList(text).map(parseLimit)),
+      `a limit: ${limitNamesHelp}; name=none removes it; repeatable`,
+      repeatableParser((text) => splitList(text).map(parseLimitChange)),
     )
+    .option('--replace', 'take away the roles that are not named')
     .action(putUser);
   addAccessChangeCommand(user, 'limit')
     .description("change some of a user's limits; its roles and other limits stay")
@@ -63,11 +58,7 @@ export function addUserCommands(access: Command): void {
       `name=n sets a limit, and name=none removes it; the names are ${limitNamesHelp}`,
       repeatableParser((text) => splitList(text).map(parseLimitChange)),
     )
-    .action((name: string, entries: UserLimitEntry[], flags: AccessChangeFlags) =>
-      applyChange(flags, `changed the limits of ${name}`, (client, { ifVersion }) =>
-        changeLimits(client, name, collectLimits(entries), ifVersion),
-      ),
-    );
+    .action(changeLimits);
   addAccessChangeCommand(user, 'remove')
     .description('remove a user and its tokens')
     .argument('<name>', nameHelp)
@@ -95,52 +86,44 @@ function parseLimitChange(text: string): UserLimitEntry {
   return [name, undefined];
 }
 
-function collectLimits(entries: readonly UserLimitEntry[]): Record<string, number | undefined> {
+function collectLimits(entries: readonly UserLimitEntry[]): LimitChanges {
   const limits = Object.fromEntries(entries);
-  const repeated = new Set(entries.filter(([name, value]) => limits[name] !== value).map(([name]) => name));
-  for (const name of repeated) printMessage(`warning: ${name} was given more than once; only its last value is used`);
-  return limits;
+  const [repeated] = entries.find(([name, value]) => limits[name] !== value) ?? [];
+  if (repeated === undefined) return limits;
+  throw new UsageError(`the limit ${repeated} was given different values; give it once`);
 }
 
-function putUser(name: string, flags: PutFlags): Promise<void> {
-  const definition = { name, roles: [...new Set(flags.role)], limits: collectLimits(flags.limit ?? []) };
-  const readLosses = async (access: Access, options: CallOptions): Promise<string[]> => {
-    const users = await access.users(options);
-    const { roles = [], limits = {} } = users.find((user) => user.name === name) ?? {};
-    const lostLimits = Object.entries(limits).filter(([limit]) => !Object.hasOwn(definition.limits, limit));
-    return [
-      ...roles.filter((role) => !definition.roles.includes(role)).map((role) => `the role ${role}`),
-      ...lostLimits.map(([limit, value]) => `the limit ${limit}=${String(value)}`),
-    ];
-  };
-  const advice = 'put replaces all roles and limits, and kvorum access user limit changes only limits';
-  const put = async (access: Access, options: AccessChangeOptions, client: Kvorum): Promise<AccessVersion> => {
-    await warnOfLosses(client, `the user ${name}`, readLosses, advice);
-    return access.putUser(definition, options);
-  };
-  return applyChange(flags, `stored the user ${name}`, put, connectBeforeAdvisoryRead);
+function mergeLimits(user: AccessUser | undefined, changes: LimitChanges): AccessUser['limits'] {
+  return Object.fromEntries(Object.entries({ ...user?.limits, ...changes }).filter(([, value]) => value !== undefined));
 }
 
-/** The write is conditional on the version that was read, so it cannot bring back a role that was just revoked. */
-async function changeLimits(
-  access: Access,
-  name: string,
-  changes: Readonly<Record<string, number | undefined>>,
-  ifVersion: number | undefined,
-): Promise<AccessVersion> {
-  for (let conflicts = 0; ; conflicts++) {
-    const { users, version, isEnabled } = await access.table();
-    const user = users.find((one) => one.name === name);
+function findUser({ users }: AccessTable, name: string): AccessUser | undefined {
+  return users.find((user) => user.name === name);
+}
+
+function putUser(name: string, flags: PutFlags, command: Command): Promise<void> {
+  checkName(name, 'user');
+  const changes = collectLimits(flags.limit ?? []);
+  const setsOnlyLimits = flags.limit !== undefined && (flags.role ?? flags.replace) === undefined;
+  return applyChangeToTable(flags, `stored the user ${name}`, (access, table, options) => {
+    const user = findUser(table, name);
+    const current = user?.roles ?? [];
+    const roles = setsOnlyLimits ? current : [...new Set(flags.role)];
+    const losses = current.filter((role) => !roles.includes(role)).map((role) => `the role ${role}`);
+    refuseLosses(command, `the user ${name}`, losses);
+    return access.putUser({ name, roles, limits: mergeLimits(user, changes) }, options);
+  });
+}
+
+async function changeLimits(name: string, entries: readonly UserLimitEntry[], flags: AccessChangeFlags): Promise<void> {
+  const changes = collectLimits(entries);
+  await applyChangeToTable(flags, `changed the limits of ${name}`, async (access, table, options) => {
+    const user = findUser(table, name);
     if (user === undefined) throw new NonZeroResultError('keyNotFound', `there is no user ${name}`);
-    if (!isEnabled && conflicts === 0) printMessage('warning: limits apply only while access control is on');
-    const limits = Object.entries({ ...user.limits, ...changes }).filter(([, value]) => value !== undefined);
-    const definition = { name, roles: user.roles, limits: Object.fromEntries(limits) };
-    try {
-      return await access.putUser(definition, { ifVersion: ifVersion ?? version });
-    } catch (error) {
-      if (!KvorumError.is(error, 'CONFLICT') || ifVersion !== undefined || conflicts === conflictsMax) throw error;
-    }
-  }
+    const version = await access.putUser({ name, roles: user.roles, limits: mergeLimits(user, changes) }, options);
+    if (!table.isEnabled) printMessage('the limits take effect once access control is on');
+    return version;
+  });
 }
 
 async function printUsers(flags: ClientFlags): Promise<void> {

@@ -227,9 +227,10 @@ class ChaosSession {
         PYTHONUNBUFFERED: '1',
         ...process.env,
         ...connectionEnvVariables({ ...tls, endpoints: nodes.map(({ id }) => links.addressSeenBy(dialerId, id)) }),
-        // A token in this process's environment belongs to another cluster.
+        // A token or guard in this process's environment belongs to another cluster.
         KVORUM_TOKEN: undefined,
         KVORUM_TOKEN_FILE: undefined,
+        KVORUM_GUARD: undefined,
         KVORUM_CHAOS_SECONDS: String(settings.seconds),
         KVORUM_CHAOS_SEED: String(settings.seed),
       }),

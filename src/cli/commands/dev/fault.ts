@@ -87,8 +87,7 @@ async function runFault(fault: Fault, name: string | undefined, flags: FaultFlag
 /** A named directory must not fall back to the nodes of another cluster, nor named endpoints to another directory. */
 function locateDevCluster({ dataDir, endpoints }: FaultFlags, command: Command): DevClusterLocation {
   const [ofDirectory, ofEndpoints] = ['dataDir', 'endpoints'].map((name) => command.getOptionValueSource(name));
-  const isDirectoryOnly =
-    ofDirectory === 'cli' ? ofEndpoints !== 'cli' : ofDirectory === 'env' && ofEndpoints === 'default';
+  const isDirectoryOnly = ofDirectory === 'cli' || (ofDirectory === 'env' && ofEndpoints === 'default');
   if (isDirectoryOnly) return { directory: dataDir, endpoints: undefined, hasExplicitEndpoints: false };
   return { directory: dataDir, endpoints, hasExplicitEndpoints: ofEndpoints !== 'default' };
 }

@@ -3,7 +3,6 @@
 
 import type { Command } from 'commander';
 import { toByteString } from '../../../base/bytes.js';
-import { parseKey } from '../../../base/escapes.js';
 import { countOf } from '../../../base/plural.js';
 import { keyArgument, shellCommand } from '../../../base/printed-command.js';
 import { KvorumError, type KvorumClient } from '../../../client/index.js';
@@ -19,11 +18,12 @@ import { RevertStore } from '../../../revert/store.js';
 import { findStartRevision } from '../../../revert/time-bounds.js';
 import { typedConnectionOptions } from '../../terminal/command-text.js';
 import { NonZeroResultError } from '../../terminal/exit-codes.js';
+import { parseUtf8Argument } from '../../terminal/guard.js';
 import { momentHelp, parseMoment, throwWithBackupAdvice, type Moment } from '../../terminal/moment.js';
 import { withClient, type ClientFlags } from '../../terminal/options.js';
 import { failOnStdoutWriteError, printMessage } from '../../terminal/output.js';
 import { readSettings, warnIfDue } from './log-retention.js';
-import { parsePrefix, writeRow } from './shared.js';
+import { writeRow } from './shared.js';
 
 interface UntrimFlags extends ClientFlags {
   readonly from: Moment;
@@ -35,16 +35,10 @@ export function addUntrimCommands(command: (name: string) => Command): void {
     .description('bring back the events and streams that were deleted, from the history; correct the retention first')
     .requiredOption('--from <moment>', `a moment before the first deletion: ${momentHelp}`, parseMoment)
     .action(untrimLog);
-  const discard = command('discard-partial')
+  command('discard-partial')
     .description('delete a stream that untrim has restored only in part, so that its name can be used again')
-    .argument('<stream>', 'the name of the stream; a whole stream is never deleted', unescapeName)
+    .argument('<stream>', 'the name of the stream; a whole stream is never deleted', parseUtf8Argument)
     .action(discardPartialStream);
-  discard.registeredArguments[0]?.argParser((text) => parsePrefix(unescapeName(text)));
-}
-
-/** Errors print this command with the escapes of a key, so that any name survives a terminal and a shell. */
-function unescapeName(text: string): string {
-  return Buffer.from(parseKey(text)).toString();
 }
 
 async function untrimLog(prefix: string, flags: UntrimFlags, command: Command): Promise<void> {

@@ -5,6 +5,7 @@ import { KvorumError } from '../../../client/index.js';
 import { checkPrefix } from '../../../kit/common/arguments.js';
 import type { ErrorRecord } from '../../../kit/common/errors.js';
 import { escapeControls } from '../../../base/escapes.js';
+import { parseUtf8Argument } from '../../terminal/guard.js';
 import { addClientFlags, type ClientFlags } from '../../terminal/options.js';
 import { writeJson, writeLine } from '../../terminal/output.js';
 
@@ -16,9 +17,10 @@ export function addKitCommand(group: Command, name: string, owner: string, examp
   return addClientFlags(group.command(name)).argument('<prefix>', help, parsePrefix);
 }
 
+/** Reads the escapes of a key, so that any prefix can be typed and printed. */
 export function parsePrefix(text: string): string {
   try {
-    return checkPrefix(text);
+    return checkPrefix(parseUtf8Argument(text));
   } catch (error) {
     throw KvorumError.is(error) ? new InvalidArgumentError(`The ${error.message}.`) : error;
   }

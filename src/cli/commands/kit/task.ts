@@ -1,6 +1,7 @@
 // `kvorum task`: lists, shows, retries, cancels and discards the tasks of a queue.
 
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { shellCommand } from '../../../base/printed-command.js';
 import { parseExactly } from '../../../base/exact-json.js';
 import { escapeControls } from '../../../base/escapes.js';
 import { KvorumError } from '../../../client/index.js';
@@ -228,7 +229,7 @@ async function runDeadLetterAction(action: 'retry' | 'discard', prefix: string, 
     const selection = { after, where, ...(limit !== undefined && { limit }) };
     const result = await (action === 'retry' ? admin.retryDead({ ...selection, steps }) : admin.discardDead(selection));
     const { changed, refused, refusals, next } = result;
-    const rest = next === undefined ? '' : `; continue with --after ${next}`;
+    const rest = next === undefined ? '' : `; continue with ${shellCommand`--after ${next}`}`;
     await writeRow(flags, result, [`${action === 'retry' ? 'retried' : 'discarded'} ${changed}${rest}`]);
     if (!flags.json) for (const { message } of refusals) printMessage(escapeControls(message));
     if (refused > 0)

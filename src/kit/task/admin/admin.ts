@@ -33,7 +33,7 @@ import type {
   DeadLetterSelection,
   DiscardOptions,
   InspectOptions,
-  QueueLimits,
+  QueueLimitChanges,
   QueueLimitStatus,
   RetryTaskOptions,
   SendOptions,
@@ -136,7 +136,7 @@ export class TaskAdmin {
     return readLimits(this.#kv, this.#layout);
   }
 
-  limit(limits: QueueLimits): Promise<void> {
+  limit(limits: QueueLimitChanges): Promise<void> {
     return setLimits(this.#kv, this.#layout, limits);
   }
 

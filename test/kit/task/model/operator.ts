@@ -272,7 +272,7 @@ export class Operator {
     expected.limitsRevision = Infinity;
     if (action.kind === 'limit') {
       const [running, starts] = [action.running ?? undefined, action.starts ?? undefined];
-      await queue.limit({ ...(running !== undefined && { running }), ...(starts && { starts, perMs: rateWindowMs }) });
+      await queue.limit({ running: running ?? null, starts: starts ?? null, perMs: starts ? rateWindowMs : null });
       Object.assign(expected, { running, starts });
     } else {
       expected.isPaused = action.kind === 'pause';
