@@ -10,7 +10,7 @@ const headerBytesMax = 262_144;
 /** The nonce of the payload, which follows the header. */
 const nonceBytes = 16;
 
-/** The type of the header stanza that names a scheduled backup's cluster. Other age programs skip it. */
+/** The type of the header stanza that names a backup's cluster. Other age programs skip it. */
 export const clusterStanzaType = 'kvorum-cluster';
 
 /** Whether a file that starts with these bytes is an age file. Twelve bytes are enough. */
@@ -44,7 +44,7 @@ export async function readFileStart(chunks: AsyncIterator<Uint8Array>): Promise<
   );
 }
 
-/** The cluster id in the header of a scheduled, encrypted backup. Only decryption authenticates it. */
+/** The cluster id in the header of an encrypted backup. Only decryption authenticates it. */
 export function findClusterId(start: Buffer): string | undefined {
   if (!isEncrypted(start)) return undefined;
   return new RegExp(`^-> ${clusterStanzaType} (\\S+)$`, 'm').exec(findHeader(start) ?? '')?.[1];

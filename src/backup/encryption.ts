@@ -26,6 +26,14 @@ export async function checkRecipients(recipients: readonly string[], setting: st
       throw new KvorumError('CONFIG', `${setting}: recipient ${at + 1} ${problem}`);
     }
   }
+  // Each recipient gets the same file key, so the weakest one decides.
+  const postQuantumCount = recipients.filter((recipient) => /^age1(tag)?pq1/.test(recipient)).length;
+  if (postQuantumCount > 0 && postQuantumCount < recipients.length) {
+    throw new KvorumError(
+      'CONFIG',
+      `${setting}: an ordinary key would remove the protection of the post-quantum keys (age1pq1...); give keys of one kind only`,
+    );
+  }
 }
 
 /** Rejects with `CONFIG` unless there are identities and all are valid. `setting` names their origin. */

@@ -33,7 +33,7 @@ export async function* copyBatches(
     } else if (found === undefined || !isUpToDate(found, wanted)) {
       const { entry, expiresAtMs } = wanted;
       const put = { put: key, value: allowLargeValue(entry.value) };
-      writes.push(expiresAtMs === undefined ? put : { ...put, expiresAtMs });
+      writes.push(expiresAtMs === undefined ? put : { ...put, expiresAtMs, sourceLeaseId: entry.leaseId });
       bytes += entry.value.length;
     }
     bytes += key.length;

@@ -28,6 +28,10 @@ export interface MirrorRecord {
    * transaction.
    */
   readonly partial?: number | undefined;
+  /** No mirrored key expires, so a mirror that resumes need not search for such keys. */
+  readonly permanentOnly?: true | undefined;
+  /** A takeover has undone the `partial` revision, and found writes of clients after the mirror's last whole step. */
+  readonly hasClientWrites?: true | undefined;
   /** In the `released` phase, the revision to which the target must be raised. */
   readonly raiseTo?: number | undefined;
 }
@@ -64,7 +68,7 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
   } catch {
     return undefined;
   }
-  const { source, range, phase, revision, writer, partial, raiseTo } = fields;
+  const { source, range, phase, revision, writer, partial, raiseTo, permanentOnly, hasClientWrites } = fields;
   const isRecord =
     typeof source === 'string' &&
     typeof range === 'object' &&
@@ -80,6 +84,8 @@ export function parseRecord(value: Uint8Array): MirrorRecord | undefined {
     through: parseLastCopiedKey(fields),
     writer,
     ...(typeof partial === 'number' ? { partial } : {}),
+    ...(permanentOnly === true ? { permanentOnly } : {}),
+    ...(hasClientWrites === true ? { hasClientWrites } : {}),
     ...(typeof raiseTo === 'number' ? { raiseTo } : {}),
   };
 }

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
 import { Command } from 'commander';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { runInspect, runVerify } from '../../src/cli/backups/inspection.js';
@@ -52,6 +52,16 @@ test('a repeated --recipients-file gives the keys of every file, up to the limit
   expect(await readRecipients('a.age', flags(oldRecipient))).toEqual([oldRecipient, newRecipient]);
   await expect(readRecipients('a.age', flags('# no key yet'))).rejects.toThrow('a.txt: give 1 to 32 public keys');
   await expect(readRecipients('a.age', flags(`${oldRecipient}\n`.repeat(32)))).rejects.toThrow('keys, not 33');
+});
+
+test('post-quantum keys are not mixed with ordinary ones, wherever each is given', async () => {
+  const hybrid = await identityToRecipient(await generateHybridIdentity());
+  const file = ['--recipients-file', fileOf('hybrid.txt', hybrid)];
+  expect(await readRecipients('a.age', parse('--recipient', hybrid, ...file))).toEqual([hybrid, hybrid]);
+  for (const others of [['--recipient', hybrid], file])
+    await expect(readRecipients('a.age', parse('--recipient', oldRecipient, ...others))).rejects.toThrow(
+      'post-quantum',
+    );
 });
 
 test('a name that ends with .age needs a recipient', async () => {

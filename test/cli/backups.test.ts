@@ -5,13 +5,14 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { rankingLines } from '../../src/cli/backups/ranking.js';
 import { rankBackups } from '../../src/backup/ranking.js';
 import { metadataLines, type InspectedBackup } from '../../src/cli/backups/description.js';
 import { runVerify } from '../../src/cli/backups/inspection.js';
-import { saveBackup } from '../../src/cli/backups/save.js';
+import { saveBackup, type SaveOptions } from '../../src/cli/backups/save.js';
 import { backupOf, emptyHeader, header } from '../backup/samples.js';
 
 const of = (file: string, facts: Partial<BackupHeader>): InspectedBackup => ({
@@ -110,4 +111,52 @@ test('a backup that cannot be restored keeps the previous backup, and does not v
   expect([readdirSync(directory), readFileSync(file, 'utf8')]).toEqual([['daily.backup'], 'of yesterday']);
   writeFileSync(file, withoutKeys);
   await expect(runVerify([file], { json: true })).rejects.toMatchObject(rejected);
+});
+
+describe('a file that is already a backup', () => {
+  async function saveOver(
+    first: Partial<BackupHeader>,
+    second: Partial<BackupHeader>,
+    more: Partial<SaveOptions> = {},
+  ) {
+    const directory = mkdtempSync(join(tmpdir(), 'kvorum-replaced-'));
+    const printed = vi.spyOn(process.stdout, 'write').mockImplementation((_text, done) => {
+      (done as unknown as (() => void) | undefined)?.();
+      return true;
+    });
+    onTestFinished(() => {
+      printed.mockRestore();
+      rmSync(directory, { recursive: true });
+    });
+    const { signal } = new AbortController();
+    const file = join(directory, 'nightly');
+    const options = { file, bytesPerSecondMax: undefined, json: true, signal, ...more };
+    const save = (facts: Partial<BackupHeader>): Promise<void> => {
+      const given = { ...emptyHeader, ...facts };
+      return saveBackup(Object.assign(Readable.from([backupOf([], given)]), { header: given }), options);
+    };
+    await save(first);
+    const before = readFileSync(file);
+    const outcome = await save(second).then(() => 'replaced', String);
+    expect(before.equals(readFileSync(file))).toBe(outcome !== 'replaced');
+    return outcome;
+  }
+
+  const salvage = { lost: [], affectedKeys: 0, isAccessLost: false };
+
+  test.each<[Partial<BackupHeader>, Partial<BackupHeader>, string]>([
+    [{ clusterId: 'real' }, { clusterId: 'empty' }, 'is a backup of cluster real'],
+    [{ clusterId: 'real' }, { clusterId: 'restored', earlierIds: ['real'] }, 'is a backup of cluster real'],
+    [{ revision: 9, compactedRevision: 9 }, {}, 'holds revision 9'],
+    [{}, { salvage }, 'is complete'],
+  ])('is replaced by one that lacks its data only on request: %j, %j', async (first, second, reason) => {
+    expect(await saveOver(first, second)).toMatch(new RegExp(`${reason}.*--overwrite`));
+    expect(await saveOver(first, second, { overwrite: true })).toBe('replaced');
+  });
+
+  test('is replaced by a later one of its cluster, and an encrypted one names its cluster', async () => {
+    const recipients = [await identityToRecipient(await generateIdentity())];
+    for (const more of [{}, { recipients }]) expect(await saveOver({}, { savedMs: 7 }, more)).toBe('replaced');
+    expect(await saveOver({ clusterId: 'real' }, {}, { recipients })).toContain('is a backup of cluster real');
+  });
 });

@@ -28,7 +28,7 @@ function save(
   const file = join(directory, name);
   writeFileSync(file, content);
   const keyColumn = name.endsWith('.csv') ? 'id' : undefined;
-  return { file, keyColumn, writeCondition: 'all', signal: new AbortController().signal, ...more };
+  return { file, keyColumn, signal: new AbortController().signal, ...more };
 }
 
 async function read(...parameters: Parameters<typeof save>): Promise<Record<string, string>> {
@@ -232,7 +232,6 @@ test('an export warns of a name that suggests another format', async () => {
     await exportEntries(kv, {
       range: {},
       revision: undefined,
-      includesLeased: false,
       file,
       json,
       timeoutMs: 5_000,
@@ -265,6 +264,7 @@ test('a dry run and a refused file write nothing, and an import writes under the
   const run = (content: string, more = {}): Promise<void> =>
     importEntries(kv, {
       ...save('.env', content),
+      writeCondition: 'unchanged',
       prefix: Buffer.from('app/'),
       json: false,
       timeoutMs: 5_000,

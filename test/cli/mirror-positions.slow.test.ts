@@ -11,16 +11,14 @@ import { Pair } from './mirror-pair.js';
 
 type Options = Partial<Pick<MirrorOptions, 'range' | 'history'>>;
 
-/** Each returns the command's warnings. */
 const procedures = {
-  'switch-over': async (pair: Pair, options: Options = {}): Promise<string> => {
-    const { mirror, ended } = pair.mirror({ ...options, switchOver: true, quietMs: 0 });
-    const error = await ended;
+  'switch-over': async (pair: Pair, options: Options = {}): Promise<void> => {
+    const error = await pair.mirror({ ...options, switchOver: true, quietMs: 0 }).ended;
     if (error instanceof Error) throw error;
-    return mirror.warning ?? '';
   },
-  takeover: async ({ target }: Pair, { history }: Options = {}): Promise<string> =>
-    (await takeOver(target, new AbortController().signal, false, history)).warnings.join(),
+  takeover: async ({ target }: Pair, { history }: Options = {}): Promise<void> => {
+    await takeOver(target, { signal: new AbortController().signal, history });
+  },
 };
 
 /** Mirrors changes that a watcher has missed, and returns the watcher's position. */
@@ -38,15 +36,14 @@ const poll = (kv: Kvorum, position: number): Promise<string> =>
     (error: KvorumError) => error.code,
   );
 
-describe.each(Object.entries(procedures))('a %s', (name, run) => {
-  /** A switch-over fails until the operator has chosen. A takeover cannot wait, and warns. */
-  const questionOf = (pair: Pair, options: Options): Promise<string> =>
-    name === 'takeover' ? run(pair, options) : errorOf(run(pair, options)).then(({ message }) => message);
+describe.each(Object.entries(procedures))('a %s', (_name, run) => {
+  const questionOf = async (pair: Pair, options: Options): Promise<string> =>
+    (await errorOf(run(pair, options))).message;
 
   test('refuses every position of the source', async () => {
     await using pair = await Pair.start();
     const position = await missChanges(pair);
-    expect(await run(pair)).toBe('');
+    await run(pair);
     for (const startAfter of [1, position, position + 1_000_000]) {
       expect(await poll(pair.target, startAfter)).toBe('COMPACTED');
       await using watch = pair.target.watch({ prefix: 'k/', startAfter });
@@ -60,12 +57,12 @@ describe.each(Object.entries(procedures))('a %s', (name, run) => {
     await using pair = await Pair.start();
     const range = { prefix: 'k/' };
     const position = await missChanges(pair, { range });
-    expect(await run(pair, { range, history: 'keep' })).toBe('');
+    await run(pair, { range, history: 'keep' });
     expect(await poll(pair.target, position)).toBe('OK');
     const { revision } = await pair.target.put('later', '1');
     await pair.target.put('later', '2');
     for (const history of [undefined, undefined, 'compact'] as const) {
-      expect(await run(pair, { range, history })).toBe('');
+      await run(pair, { range, history });
       expect(await poll(pair.target, position)).toBe('COMPACTED');
       expect((await pair.target.changesSince(revision - 1)).events).toHaveLength(2);
     }
@@ -76,11 +73,11 @@ describe.each(Object.entries(procedures))('a %s', (name, run) => {
     const range = { start: 'k/', end: Buffer.from('k/\xff', 'latin1') };
     await pair.target.put(key, 'own');
     const position = await missChanges(pair, { range });
-    expect(await questionOf(pair, { range })).toMatch(/holds more than the copy.*(--compact|kvorum compact \d+)/);
+    expect(await questionOf(pair, { range })).toMatch(/holds more than the copy.*--compact/);
     expect(await poll(pair.target, 0)).toBe('OK');
-    expect(await run(pair, { range, history: 'compact' })).toBe('');
+    await run(pair, { range, history: 'compact' });
     expect(await poll(pair.target, position)).toBe('COMPACTED');
-    expect(await run(pair, { range })).toBe('');
+    await run(pair, { range });
   });
 
   test('asks if its user cannot read the rest of the target', async () => {
@@ -98,7 +95,7 @@ describe.each(Object.entries(procedures))('a %s', (name, run) => {
     const position = await missChanges(pair);
     vi.spyOn(pair.target, 'compact').mockRejectedValueOnce(new Error('killed'));
     await expect(run(pair)).rejects.toThrow('killed');
-    expect(await run(pair)).toBe('');
+    await run(pair);
     expect(await poll(pair.target, position)).toBe('COMPACTED');
   });
 
@@ -132,6 +129,8 @@ test.each([
   await using pair = await Pair.start();
   const position = await missChanges(pair);
   await (write === 'put' ? pair.target.put('k/1', 'own') : pair.target.lock('job'));
-  expect(await procedures.takeover(pair)).toMatch(write === 'put' ? /holds more than the copy/ : /^$/);
+  const outcome = await procedures.takeover(pair).then(() => 'done', String);
+  expect(outcome).toMatch(write === 'put' ? /holds more than the copy/ : /^done$/);
+  expect((await pair.target.put('k/4', 'own')).revision).toBeGreaterThan(2 ** 32);
   expect(await poll(pair.target, position)).toBe(expected);
 });

@@ -35,7 +35,7 @@ test('keys keep their time left through the copy, later changes and a failover',
   await source.delete('k/d');
   await source.setTtl('k/e', minuteMs);
   await pair.bring();
-  await takeOver(target, new AbortController().signal);
+  await takeOver(target, { signal: new AbortController().signal });
   expect(await keysOf(target)).toEqual(['a=1 2', 'b=2 2', 'c=1 Infinity', 'e=1 1']);
   await pair.to.advance(140_000);
   expect(await keysOf(target)).toEqual(['c=1 Infinity']);

@@ -317,10 +317,10 @@ test('a target that took over from a lost source is never overwritten', async ()
   await using pair = await Pair.start();
   const { source, target } = pair;
   const { signal } = new AbortController();
-  await expect(takeOver(target, signal)).rejects.toThrow('the target is not a mirror');
+  await expect(takeOver(target, { signal })).rejects.toThrow('the target is not a mirror');
   const running = pair.mirror();
   await pair.reached(running, (await source.put('balance', '100')).revision);
-  expect(await takeOver(target, signal)).toMatchObject({ record: { revision: 1 }, warnings: [] });
+  expect(await takeOver(target, { signal })).toMatchObject({ revision: 1 });
   const lost = await source.put('balance', '90');
   const { revision } = await target.put('balance', '5');
   expect(revision).toBeGreaterThan(lost.revision + 2 ** 31);
@@ -331,7 +331,7 @@ test('a target that took over from a lost source is never overwritten', async ()
     });
   }
   // A repeated command changes nothing.
-  await takeOver(target, signal);
+  await takeOver(target, { signal });
   expect((await target.getWithRevision('balance')).revision).toBe(revision);
   // Mirror back in the other direction.
   const back = { source: target, target: source, overwrite: true, switchOver: true };
@@ -345,7 +345,7 @@ test.each(['switch-over', 'takeover'])('a %s keeps revisions short on request, u
   const failOver = async (): Promise<unknown> =>
     kind === 'switch-over'
       ? pair.mirror({ switchOver: true, shortRevisions: true }).ended
-      : takeOver(target, new AbortController().signal, true).then(
+      : takeOver(target, { signal: new AbortController().signal, shortRevisions: true }).then(
           () => undefined,
           (error: unknown) => error,
         );
@@ -372,8 +372,8 @@ test('a switch-over or a fail-over fails if the target cannot raise its revision
   const { revision } = await pair.source.put('a', '1');
   const { signal } = new AbortController();
   expect(await pair.mirror({ target: older, switchOver: true }).ended).toMatchObject({ code: 'UNSUPPORTED' });
-  await expect(takeOver(older, signal)).rejects.toMatchObject({ code: 'UNSUPPORTED' });
-  await takeOver(pair.target, signal);
+  await expect(takeOver(older, { signal })).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  await takeOver(pair.target, { signal });
   expect((await pair.target.put('b', '1')).revision).toBeGreaterThan(revision + 2 ** 30);
 });
 
@@ -383,7 +383,9 @@ test('a target whose first copy is incomplete does not take over', async () => {
   await fill(source, 600);
   const dying = failing(target, (call) => (call === 3 ? Promise.reject(new Error('killed')) : undefined));
   await pair.mirror({ target: dying }).ended;
-  await expect(takeOver(target, new AbortController().signal)).rejects.toThrow('never finished its first copy');
+  await expect(takeOver(target, { signal: new AbortController().signal })).rejects.toThrow(
+    'never finished its first copy',
+  );
 });
 
 test('does not resume over what clients wrote to the target while it was stopped', async () => {

@@ -58,7 +58,7 @@ test('erasing leaves no indexed field in the clean backup', async () => {
   await users.reindex();
   await kv.compact((await kv.put('other', '')).revision);
   await kvorum('backup save clean.backup --current-only');
-  await kvorum('export --from-backup clean.backup --leased clean.ndjson');
+  await kvorum('export --from-backup clean.backup clean.ndjson');
   const addresses = readFileSync(join(cwd, 'clean.ndjson'), 'utf8').match(/(kept|deleted|expired)@example/g);
   expect(addresses).toEqual(['kept@example', 'kept@example']);
 });

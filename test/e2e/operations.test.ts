@@ -52,7 +52,7 @@ describe('an export', () => {
     await client.put('x/leased', '1', { lease });
     const { revision } = await client.put('y', '1');
     const exported = await kvorum(['export', 'all.ndjson'], { cwd });
-    const output = `4 keys at revision ${revision}; skipped 1 attached to a lease`;
+    const output = `4 keys at revision ${revision}; left out 1 on leases of running clients`;
     expect([exported.code, exported.stderr]).toEqual([0, expect.stringContaining(output) as string]);
     await lease.revoke();
     await client.delete({ start: '' });
@@ -75,13 +75,15 @@ describe('an export', () => {
     writeFileSync(join(cwd, 'c.ndjson'), edited);
     await client.put('c/b', 'by somebody else');
     await client.delete('c/c');
-    const unchanged = await kvorum(['import', '--if-unchanged', 'c.ndjson'], { cwd });
-    expect([unchanged.code, unchanged.stdout]).toEqual([4, expect.stringContaining('wrote 1 key, 0') as string]);
+    const unchanged = await kvorum(['import', 'c.ndjson'], { cwd });
+    expect([unchanged.code, unchanged.stdout]).toEqual([4, expect.stringContaining('wrote 2 keys, 0') as string]);
     expect(unchanged.stderr).toContain('skipped: c/b');
-    expect([await read('c/a'), await read('c/b'), await read('c/c')]).toEqual(['2', 'by somebody else', undefined]);
+    expect([await read('c/a'), await read('c/b'), await read('c/c')]).toEqual(['2', 'by somebody else', '2']);
     const absent = await kvorum(['import', '--if-absent', 'c.ndjson'], { cwd });
-    expect([absent.code, absent.stdout]).toEqual([0, expect.stringContaining('wrote 1 key, 1 already had') as string]);
-    expect([await read('c/b'), await read('c/c')]).toEqual(['by somebody else', '2']);
+    expect([absent.code, absent.stdout]).toEqual([0, expect.stringContaining('wrote 0 keys, 2 already had') as string]);
+    expect(await read('c/b')).toBe('by somebody else');
+    expect((await kvorum(['import', '--overwrite', 'c.ndjson'], { cwd })).code).toBe(0);
+    expect(await read('c/b')).toBe('2');
   });
 
   test('with an error is rejected entirely, with line and column', async () => {

@@ -1,11 +1,10 @@
 // `kvorum export --from-backup`: exports keys as of a revision or time from a backup, without a cluster.
 
-import { stat } from 'node:fs/promises';
 import { checkRange } from '../../client/arguments.js';
 import type { RangeSelection } from '../../client/index.js';
-import { readKeysAtRevision, type SavedEntry } from '../../server/backup/keys-at-revision.js';
+import { backupAgeMs, decodeLeases } from '../../kv/backup/ttl-leases.js';
+import { readHeader, readKeysAtRevision, type SavedEntry } from '../../server/backup/keys-at-revision.js';
 import { openBackupAtMoment } from '../../server/backup/moment-source.js';
-import { UsageError } from '../terminal/exit-codes.js';
 import { printMessage } from '../terminal/output.js';
 import { writeExport, type ExportOutputOptions } from './export.js';
 import type { IdentityFlags } from './key-options.js';
@@ -32,9 +31,15 @@ export async function exportFromBackup(
   const backup = await openBackupAtMoment([path], signal, options);
   try {
     const { revision, written, uncertain } = backup;
-    if (output.file !== undefined && (await isSameFile(output.file, backup.path))) {
-      throw new UsageError(`the export would replace the backup ${backup.path}: give another output file`);
-    }
+    const header = await readHeader(backup);
+    const nowMs = Date.now();
+    const savedAtMs = nowMs - backupAgeMs(header, nowMs);
+    // An overdue key is exported too, with its deadline, so that the file shows what an import will skip.
+    const deadlines = new Map(
+      decodeLeases(header)
+        .values()
+        .map(({ id, remainingMs }) => [id, { expiresAtMs: savedAtMs + remainingMs }]),
+    );
     async function* readEntries(): AsyncGenerator<SavedEntry, void> {
       for await (const entry of readKeysAtRevision(backup, { ...bounds, revision })) {
         signal.throwIfAborted();
@@ -43,13 +48,14 @@ export async function exportFromBackup(
     }
     if (!output.json) for (const line of momentLines(backup)) printMessage(line);
     const facts = { backup: backup.path, writtenByMs: written.latestMs, uncertainThroughRevision: uncertain?.last };
-    await writeExport({ revision, [Symbol.asyncIterator]: readEntries }, output, facts);
+    const source = {
+      entries: readEntries(),
+      revision: () => revision,
+      clusterId: () => header.clusterId,
+      readDeadlines: () => Promise.resolve(deadlines),
+    };
+    await writeExport(source, output, facts);
   } finally {
     await backup.close();
   }
-}
-
-async function isSameFile(first: string, second: string): Promise<boolean> {
-  const [a, b] = await Promise.all([first, second].map((path) => stat(path, { bigint: true }).catch(() => undefined)));
-  return a !== undefined && a.dev === b?.dev && a.ino === b.ino;
 }

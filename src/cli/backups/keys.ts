@@ -29,8 +29,9 @@ export async function readRecipients(
     await checkRecipients(keys, `--recipients-file ${path}`);
     listed.push(...keys);
   }
-  if (recipientsFile.length > 1) await checkRecipients(listed, 'all files of --recipients-file together');
   const recipients = [...(recipient ?? []), ...listed];
+  if (recipientsFile.length > (recipient === undefined ? 1 : 0))
+    await checkRecipients(recipients, 'all keys of --recipient and --recipients-file together');
   if (recipients.length > 0) return recipients;
   if (file === undefined || !hasAgeExtension(file)) return undefined;
   throw new UsageError(

@@ -18,6 +18,7 @@ import { printMessage, writeData, writeJson, writeLine } from '../terminal/outpu
 import { Progress } from '../terminal/progress.js';
 import { backupToJson, describeContents } from './description.js';
 import { AtomicFile } from './atomic-file.js';
+import { checkBackupTarget } from './replaced-backup.js';
 
 const progressLineIntervalMs = 5_000;
 
@@ -31,6 +32,8 @@ export interface SaveOptions {
   readonly file: string | undefined;
   /** Maximum bytes per second to read from the node. */
   readonly bytesPerSecondMax: number | undefined;
+  /** Replace the file even if it is a backup of another cluster, or a newer one. */
+  readonly overwrite?: boolean | undefined;
   /** The age public keys to encrypt to. */
   readonly recipients?: readonly string[] | undefined;
   readonly json: boolean;
@@ -49,6 +52,7 @@ export async function saveBackup(source: BackupSource, options: SaveOptions): Pr
   const isEncrypted = recipients !== undefined;
   const path = options.file ?? `${defaultBackupFileName(source.header)}${isEncrypted ? '.age' : ''}`;
   const isFile = path !== '-';
+  if (isFile && options.overwrite !== true) await checkBackupTarget(path, source.header);
   const target = isFile ? await AtomicFile.create(path) : undefined;
   const write = (bytes: Uint8Array): Promise<void> => target?.write(bytes) ?? writeData(bytes);
   const directory = isFile ? dirname(path) : undefined;
@@ -56,7 +60,7 @@ export async function saveBackup(source: BackupSource, options: SaveOptions): Pr
   let sizeBytes = 0;
   try {
     const backup = verifyAndCompress(source, verifier, options);
-    for await (const chunk of isEncrypted ? encryptBackup(backup, recipients) : backup) {
+    for await (const chunk of isEncrypted ? encryptBackup(backup, recipients, source.header.clusterId) : backup) {
       await write(chunk);
       sizeBytes += chunk.length;
     }

@@ -29,6 +29,7 @@ interface SaveFlags extends ClientFlags, RecipientFlags {
   readonly currentOnly?: boolean;
   readonly rateLimit?: number;
   readonly dataDir?: string;
+  readonly overwrite?: boolean;
 }
 
 function addSaveCommand(backup: Command): void {
@@ -39,6 +40,7 @@ function addSaveCommand(backup: Command): void {
       'output file, replaced only when the backup is complete; - for stdout (default: named after the cluster and date)',
     )
     .option('--from <node>', 'node to take the backup from (default: a follower)')
+    .option('--overwrite', 'replace the file even if it is a backup of another cluster, or of a later revision')
     .option('--current-only', 'save only current values, without history')
     .option(
       '--data-dir <directory>',
@@ -69,12 +71,15 @@ async function runSave(file: string | undefined, flags: SaveFlags): Promise<void
   if (flags.withoutAccessControl === true && flags.salvage !== true) {
     throw new UsageError('--without-access-control can be used only with --salvage');
   }
+  if (flags.overwrite === true && (file === undefined || file === '-')) {
+    throw new UsageError('--overwrite needs the name of the file to replace');
+  }
   checkTarget(file);
   await tuneGarbageCollection();
   const recipients = await (await import('../backups/keys.js')).readRecipients(file, flags);
   failOnStdoutWriteError();
   await runInterruptibly(async ({ signal }) => {
-    const options = { file, bytesPerSecondMax: rateLimit, recipients, json, signal };
+    const options = { file, overwrite: flags.overwrite, bytesPerSecondMax: rateLimit, recipients, json, signal };
     if (dataDir !== undefined && flags.salvage === true) {
       return (await import('../backups/salvage.js')).salvageDataDirectory(dataDir, flags, options);
     }

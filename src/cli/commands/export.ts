@@ -32,15 +32,15 @@ export function addExportCommands(program: Command): void {
 
 interface ExportFlags extends ClientFlags, RangeFlags, BackupExportFlags {
   readonly fromBackup?: string;
-  readonly leased?: boolean;
 }
 
 function addExportCommand(program: Command): void {
   addRangeFlags(addClientFlags(program.command('export')))
-    .description('export keys at one revision as JSON lines; binary data is base64 in keyBase64 and valueBase64')
+    .description(
+      'export keys at one revision as JSON lines, with the deadlines of those that expire; binary data is base64 in keyBase64 and valueBase64',
+    )
     .argument('[file]', 'output file, replaced only when the export is complete (default: stdout)')
     .option('--revision <revision>', 'export the keys as of this revision', integerParser(1))
-    .option('--leased', 'include keys with a TTL or a lease; import makes them permanent')
     .option(
       '--from-backup <backup>',
       'read the keys from this backup file instead of a cluster; with --time or --revision, also a directory of backups',
@@ -51,12 +51,12 @@ function addExportCommand(program: Command): void {
     .addOption(identityOption('with --from-backup: decrypt the backup'))
     .option('--accept-data-loss', 'with --from-backup: accept a salvaged backup, which is incomplete')
     .action(async (file: string | undefined, flags: ExportFlags) => {
-      const { fromBackup, revision, leased = false, json = false, timeout: timeoutMs } = flags;
+      const { fromBackup, revision, json = false, timeout: timeoutMs } = flags;
       const range = rangeFromFlags(flags);
       (await import('../backups/keys.js')).checkExportName(file);
       if (fromBackup !== undefined) {
         const { exportFromBackup } = await import('../backups/export-backup.js');
-        const output = { includesLeased: leased, file, json };
+        const output = { file, json };
         return runInterruptibly(({ signal }) => exportFromBackup(fromBackup, range, flags, output, signal));
       }
       if ((flags.time ?? flags.sourceCluster ?? flags.acceptDataLoss) !== undefined) {
@@ -66,9 +66,7 @@ function addExportCommand(program: Command): void {
       }
       const { exportEntries }: typeof Export = await import('../backups/export.js');
       await runInterruptibly(({ signal }) =>
-        withClient(flags, (client) =>
-          exportEntries(client, { range, revision, includesLeased: leased, file, json, timeoutMs, signal }),
-        ),
+        withClient(flags, (client) => exportEntries(client, { range, revision, file, json, timeoutMs, signal })),
       );
     });
 }
@@ -81,7 +79,7 @@ interface ImportFlags extends ClientFlags, HistoryFlags {
   readonly document?: number;
   readonly dryRun?: boolean;
   readonly ifAbsent?: boolean;
-  readonly ifUnchanged?: boolean;
+  readonly overwrite?: boolean;
   readonly keepRevision?: boolean;
   readonly invalidateIndexes?: boolean;
   readonly fromEtcd?: string;
@@ -122,12 +120,17 @@ function addImportCommand(program: Command): void {
     )
     .option('--dry-run', 'print the keys and values instead of writing them')
     .option('--if-absent', 'skip keys that already exist')
-    .option('--if-unchanged', 'skip keys that were modified since the export; exit code 4 if there are any')
+    .addOption(
+      new Option(
+        '--overwrite',
+        'also replace keys that have changed since the export; by default they are skipped, with exit code 4',
+      ).conflicts('ifAbsent'),
+    )
     .addOption(invalidateIndexesOption())
     .option('--keep-revision', "do not raise the cluster's revision past the newest modRevision of the export")
     .option(
       '--from-etcd <endpoints>',
-      'instead of a file, copy the keys without a lease from etcd at these host:port or URLs',
+      'instead of a file, copy the keys from etcd at these host:port or URLs',
       parseNonEmpty,
     )
     .addOption(fileOption('--etcd-ca <file>', 'connect to etcd with TLS, and trust these CA certificates'))
@@ -150,9 +153,7 @@ async function runFileImport(file: string | undefined, flags: ImportFlags): Prom
   }
   if (historyChoiceFromFlags(flags) !== undefined)
     throw new UsageError('--keep-history and --compact need --from-etcd');
-  const { ifAbsent, ifUnchanged, keepRevision = false, json = false, timeout: timeoutMs } = flags;
-  if (ifAbsent && ifUnchanged) throw new UsageError('--if-absent cannot be used with --if-unchanged');
-  const writeCondition = ifAbsent ? 'absent' : ifUnchanged ? 'unchanged' : 'all';
+  const { keepRevision = false, json = false, timeout: timeoutMs } = flags;
   const { importEntries }: typeof Import = await import('../backups/import.js');
   const { format, keyColumn, delimiter, document: documentNumber, dryRun: isDryRun = false } = flags;
   const prefix = flags.prefix === undefined ? undefined : parseKey(flags.prefix);
@@ -164,13 +165,18 @@ async function runFileImport(file: string | undefined, flags: ImportFlags): Prom
     delimiter,
     documentNumber,
     isDryRun,
-    writeCondition,
+    writeCondition: writeConditionFromFlags(flags),
     keepRevision,
     invalidateIndexes: flags.invalidateIndexes === true,
     json,
     timeoutMs,
   } as const;
   await runInterruptibly(({ signal }) => withClient(flags, (client) => importEntries(client, { ...options, signal })));
+}
+
+function writeConditionFromFlags({ ifAbsent, overwrite }: ImportFlags): Import.ImportOptions['writeCondition'] {
+  if (ifAbsent) return 'absent';
+  return overwrite ? 'all' : 'unchanged';
 }
 
 function parseDelimiter(text: string): string {
@@ -180,9 +186,8 @@ function parseDelimiter(text: string): string {
 }
 
 async function runEtcdImport(file: string | undefined, endpoints: string, flags: ImportFlags): Promise<void> {
-  const { ifAbsent, keepRevision = false, force = false, json = false, timeout: timeoutMs } = flags;
+  const { keepRevision = false, force = false, json = false, timeout: timeoutMs } = flags;
   if (file !== undefined) throw new UsageError('give either a file or --from-etcd, not both');
-  if (flags.ifUnchanged) throw new UsageError('--if-unchanged cannot be used with --from-etcd');
   if ((flags.format ?? flags.keyColumn ?? flags.delimiter) !== undefined) {
     throw new UsageError('--format, --key-column and --delimiter cannot be used with --from-etcd');
   }
@@ -197,7 +202,7 @@ async function runEtcdImport(file: string | undefined, endpoints: string, flags:
   await runInterruptibly(async ({ signal }) => {
     const source = new EtcdSource({ endpoints, ...tls, user, password, timeoutMs, signal });
     const options = {
-      writeCondition: ifAbsent ? 'absent' : 'all',
+      writeCondition: writeConditionFromFlags(flags),
       keepRevision,
       invalidateIndexes: flags.invalidateIndexes === true,
       prefix: flags.prefix,

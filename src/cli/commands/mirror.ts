@@ -4,10 +4,8 @@
 import { randomUUID } from 'node:crypto';
 import { Option, type Command } from 'commander';
 import { KvorumError, type Kvorum } from '../../client/index.js';
-import { findAccessWarning } from '../../mirror/access-warning.js';
 import type * as MirrorModule from '../../mirror/mirror.js';
 import { systemEnv } from '../../mirror/outages.js';
-import { tryAdvisoryRead } from '../advisory-read.js';
 import { shortRevisionsOption } from '../backups/moment-options.js';
 import { loadNamedCluster, type NamedCluster } from '../terminal/clusters.js';
 import { parseEndpoints } from '../terminal/endpoints.js';
@@ -38,6 +36,7 @@ interface MirrorFlags extends ClientFlags, RangeFlags, HistoryFlags {
   /** Milliseconds. */
   readonly quietPeriod?: number;
   readonly sourceLost?: boolean;
+  readonly acceptDataLoss?: boolean;
   readonly shortRevisions?: boolean;
 }
 
@@ -79,6 +78,7 @@ export function addMirrorCommand(program: Command): void {
         'switch over although the source is unreachable; writes that were not yet copied are lost, and the target rejects further mirroring',
       ).conflicts('overwrite'),
     )
+    .option('--accept-data-loss', 'with --source-lost: accept a part of a transaction that can no longer be undone')
     .addOption(shortRevisionsOption('with --switch-over: '))
     .addOption(keepHistoryOption('--switch-over'))
     .addOption(compactOption('--switch-over'))
@@ -91,6 +91,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
   const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
   const [range, targetFlags] = [rangeFromFlags(flags), targetClientFlags(flags)];
   const { overwrite = false, switchOver = false, quietPeriod: quietMs, shortRevisions } = flags;
+  if (flags.acceptDataLoss) throw new UsageError('--accept-data-loss can be used only with --source-lost');
   if (shortRevisions && !switchOver) throw new UsageError('--short-revisions can be used only with --switch-over');
   if (quietMs !== undefined && !switchOver) throw new UsageError('--quiet-period can be used only with --switch-over');
   const history = historyChoiceFromFlags(flags);
@@ -100,14 +101,8 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
   const run = (source: Kvorum): Promise<void> => {
     reached.source = true;
     const options = { source, range, overwrite, switchOver, quietMs, signal, writer: randomUUID(), env: systemEnv };
-    const mirrorTo = async (target: Kvorum): Promise<void> => {
-      const warning = await tryAdvisoryRead(source, {
-        subject: 'the check whether the target has access control',
-        read: (options) => findAccessWarning(source, target, options),
-      });
-      if (warning !== undefined) printMessage(warning);
-      await followSource(new Mirror({ ...options, target, shortRevisions, history }), flags, signal);
-    };
+    const mirrorTo = (target: Kvorum): Promise<void> =>
+      followSource(new Mirror({ ...options, target, shortRevisions, history }), flags, signal);
     return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
   try {
@@ -125,11 +120,11 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
 
 async function runSwitchOver(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const takeOverModule = await import('../../mirror/takeover.js');
-  const { record, warnings } = await withClient(targetClientFlags(flags), (target) =>
-    takeOverModule.takeOver(target, signal, flags.shortRevisions, historyChoiceFromFlags(flags)),
+  const { shortRevisions, acceptDataLoss } = flags;
+  const options = { signal, shortRevisions, acceptDataLoss, history: historyChoiceFromFlags(flags) };
+  const { phase, revision, partial } = await withClient(targetClientFlags(flags), (target) =>
+    takeOverModule.takeOver(target, options),
   );
-  const { phase, revision, partial } = record;
-  for (const warning of warnings) printMessage(warning);
   if (flags.json) await writeJson({ phase, revision, partial });
   else
     printMessage(
@@ -168,7 +163,6 @@ async function followSource(
       printMessage(`stopped ${describeProgress(mirror.progress())}; run ${command} to resume`);
     }
   }
-  if (mirror.warning !== undefined) printMessage(mirror.warning);
   if (switchOver && !json) {
     printMessage(`the target is now an independent cluster; it was ${describeProgress(mirror.progress())}`);
   }

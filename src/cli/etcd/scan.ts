@@ -1,20 +1,20 @@
 // Reads the keys of an import from etcd at one revision, and summarizes them without keeping them in memory.
 
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 import { escapeKey } from '../../base/escapes.js';
 import { checkKey, checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';
 import type { Message } from '../../gateway/etcd/proto/schema.js';
-import type { EtcdSource } from './source.js';
+import type { EtcdLeases } from './leases.js';
+import type { EtcdSource, KeyValue } from './source.js';
 
-export type KeyValue = Message<'KeyValue'>;
 export type EtcdRange = Pick<Message<'RangeRequest'>, 'key' | 'range_end'>;
 
-/** Of the keys without a lease, which are those that an import copies. */
+/** Of the keys that an import copies. */
 export interface ScanSummary {
-  /** Differs between two revisions if one of the keys was created, written, deleted or attached to a lease. */
-  readonly digest: string;
+  /** For each lease, and for 0: a digest that changes if one of its keys is created, written or deleted. */
+  readonly digests: ReadonlyMap<bigint, string>;
   /** The number of keys that kvorum cannot store, and a description of the first ones. */
   readonly unstorableCount: number;
   readonly unstorableKeys: readonly string[];
@@ -27,6 +27,8 @@ export interface ScanSummary {
 const pageBytesTarget = 8 * 1_048_576;
 const pageKeysMin = 16;
 const pageKeysMax = 512;
+/** etcd reports the time left in whole seconds. */
+const expiryToleranceMs = 2_000;
 const listedKeysMax = 100;
 const shownKeyBytesMax = 100;
 
@@ -50,19 +52,32 @@ export async function* readKeys(source: EtcdSource, range: EtcdRange, revision: 
   }
 }
 
-export async function summarizeKeys(keys: AsyncIterable<KeyValue>): Promise<ScanSummary> {
-  const hash = createHash('sha256');
+export async function summarizeKeys(keys: AsyncIterable<KeyValue>, leases: EtcdLeases): Promise<ScanSummary> {
+  const hashes = new Map<bigint, Hash>();
   const unstorableKeys: string[] = [];
   let unstorableCount = 0;
   for await (const kv of keys) {
-    if (kv.lease !== 0) continue;
+    if (kv.lease !== 0n && (await leases.deadlineOf(kv.lease)) === undefined) continue;
+    const hash = hashes.get(kv.lease) ?? createHash('sha256');
+    hashes.set(kv.lease, hash);
     hash.update(`${kv.mod_revision} ${kv.key.length} ${kv.key}`, 'latin1');
     const reason = findExceededLimit(kv);
     if (reason === undefined || ++unstorableCount > listedKeysMax) continue;
     const shown = escapeKey(Buffer.from(kv.key.slice(0, shownKeyBytesMax), 'latin1'));
     unstorableKeys.push(`${shown}${kv.key.length > shownKeyBytesMax ? '...' : ''}: ${reason}`);
   }
-  return { digest: hash.digest('hex'), unstorableCount, unstorableKeys };
+  const digests = new Map(hashes.entries().map(([lease, hash]) => [lease, hash.digest('hex')]));
+  return { digests, unstorableCount, unstorableKeys };
+}
+
+/** Whether the copied keys differ between two revisions. An expiry does not count, because the copy expires too. */
+export async function haveKeysChanged(before: ScanSummary, after: ScanSummary, leases: EtcdLeases): Promise<boolean> {
+  for (const lease of new Set([...before.digests.keys(), ...after.digests.keys()])) {
+    if (before.digests.get(lease) === after.digests.get(lease)) continue;
+    if (lease === 0n || after.digests.has(lease)) return true;
+    if (((await leases.deadlineOf(lease)) ?? 0) > Date.now() + expiryToleranceMs) return true;
+  }
+  return false;
 }
 
 function findExceededLimit({ key, value }: KeyValue): string | undefined {

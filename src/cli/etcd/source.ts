@@ -14,6 +14,7 @@ import { KvorumError } from '../../client/index.js';
 import { EtcdError, grpcCodes, type GrpcCode } from '../../gateway/etcd/errors.js';
 import { encodeFrame, FrameReader } from '../../gateway/etcd/grpc/framing.js';
 import { decodeMessage } from '../../gateway/etcd/proto/binary.js';
+import { readExactLeaseIds } from '../../gateway/etcd/proto/exact-leases.js';
 import { grpcPath, type MethodName } from '../../gateway/etcd/proto/methods.js';
 import type { Message, MessageInit } from '../../gateway/etcd/proto/schema.js';
 import { UsageError } from '../terminal/exit-codes.js';
@@ -30,6 +31,15 @@ export interface EtcdSourceOptions {
   /** An attempt fails if it receives no data for this long. A call is retried for as long after its first failure. */
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+}
+
+export type KeyValue = Omit<Message<'KeyValue'>, 'lease'> & { readonly lease: bigint };
+export type RangePage = Omit<Message<'RangeResponse'>, 'kvs'> & { readonly kvs: readonly KeyValue[] };
+
+interface Call<T> {
+  readonly method: MethodName;
+  readonly frame: Buffer;
+  decode(response: Uint8Array): T;
 }
 
 const responseBytesMax = 1_073_741_824;
@@ -66,13 +76,36 @@ export class EtcdSource {
   }
 
   /** Rejects with a `KvorumError` that names each endpoint's failure, or the error that etcd returned. */
-  async range(request: MessageInit<'RangeRequest'>): Promise<Message<'RangeResponse'>> {
+  range(request: MessageInit<'RangeRequest'>): Promise<RangePage> {
+    const decode = (response: Uint8Array): RangePage => {
+      const page = decodeMessage('RangeResponse', response, Infinity);
+      const leaseIds = readExactLeaseIds(response);
+      return { ...page, kvs: page.kvs.map((kv, at) => ({ ...kv, lease: leaseIds[at] ?? 0n })) };
+    };
+    return this.callWithRetries({ method: 'KV.Range', frame: encodeFrame('RangeRequest', request), decode });
+  }
+
+  /** `TTL` is -1 if the lease has ended. Rejects as `range` does. */
+  leaseTimeToLive(id: bigint): Promise<Message<'LeaseTimeToLiveResponse'>> {
+    return this.callWithRetries({
+      method: 'Lease.LeaseTimeToLive',
+      frame: encodeFrame('LeaseTimeToLiveRequest', { ID: id }),
+      decode: (response) => decodeMessage('LeaseTimeToLiveResponse', response),
+    });
+  }
+
+  close(): void {
+    this.session?.destroy();
+    this.session = undefined;
+    this.token = undefined;
+  }
+
+  private async callWithRetries<T>(call: Call<T>): Promise<T> {
     const { timeoutMs, signal } = this.options;
-    const frame = encodeFrame('RangeRequest', request);
     let deadlineMs: number | undefined;
     for (;;) {
       const failures: string[] = [];
-      const response = await this.tryEachEndpoint(frame, failures);
+      const response = await this.tryEachEndpoint(call, failures);
       if (response !== undefined) {
         this.hasResponded = true;
         return response;
@@ -89,17 +122,11 @@ export class EtcdSource {
     }
   }
 
-  close(): void {
-    this.session?.destroy();
-    this.session = undefined;
-    this.token = undefined;
-  }
-
   /** Adds the reason of each endpoint that fails to `failures`. */
-  private async tryEachEndpoint(frame: Buffer, failures: string[]): Promise<Message<'RangeResponse'> | undefined> {
+  private async tryEachEndpoint<T>(call: Call<T>, failures: string[]): Promise<T | undefined> {
     while (failures.length < this.origins.length) {
       try {
-        return decodeMessage('RangeResponse', await this.sendWithToken(frame), Infinity);
+        return call.decode(await this.sendWithToken(call));
       } catch (error) {
         this.options.signal.throwIfAborted();
         if (error instanceof EtcdError && nonRetryableCodes.includes(error.code)) throw toKvorumError(error);
@@ -112,16 +139,16 @@ export class EtcdSource {
     return undefined;
   }
 
-  private async sendWithToken(frame: Buffer): Promise<Uint8Array> {
+  private async sendWithToken({ method, frame }: Call<unknown>): Promise<Uint8Array> {
     this.token ??= await this.login();
     try {
-      return await this.call('KV.Range', frame);
+      return await this.call(method, frame);
     } catch (error) {
       if (!(error instanceof EtcdError) || error.code !== grpcCodes.UNAUTHENTICATED) throw error;
       // The token has expired during a long import.
       this.token = undefined;
       this.token = await this.login();
-      return await this.call('KV.Range', frame);
+      return await this.call(method, frame);
     }
   }
 

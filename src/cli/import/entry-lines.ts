@@ -5,12 +5,17 @@ import { Buffer } from 'node:buffer';
 import { checkKey, checkValue } from '../../client/arguments.js';
 import { allowLargeValue } from '../../client/keys/copied-value.js';
 import { KvorumError } from '../../client/index.js';
+import { parseZonedTime } from '../../server/backup/periods.js';
 
 export interface EntryLine {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   /** The key's `modRevision` at export time, if the line has one. */
   readonly modRevision: number | undefined;
+  /** Identifies the cluster that issued `modRevision` (`clusterTagOf`). */
+  readonly cluster?: string | undefined;
+  /** When the key expires, in Unix milliseconds. */
+  readonly expiresAtMs?: number | undefined;
 }
 
 export interface NumberedLine extends EntryLine {
@@ -33,8 +38,10 @@ const fieldNames = [
   'keyBase64',
   'value',
   'valueBase64',
+  'expiresAt',
   'modRevision',
-  // `range --json` also prints these. They are accepted and ignored.
+  'cluster',
+  // `range --json` also prints these.
   'createRevision',
   'version',
   'leaseId',
@@ -56,6 +63,11 @@ const closingPattern = /[\]}]/y;
 const unquotedPattern = /[^"[\]{}]+/y;
 const scalarPattern = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
+/** The start of a cluster's ID. It only has to distinguish the few clusters that one file is used with. */
+export function clusterTagOf(clusterId: string | undefined): string | undefined {
+  return clusterId?.slice(0, 8);
+}
+
 /** Throws `LineError`. */
 export function parseEntryLine(line: string): EntryLine {
   const fields = new JsonLineParser(line).parseFields();
@@ -66,11 +78,30 @@ export function parseEntryLine(line: string): EntryLine {
       `modRevision must be a whole number of at least 1${typeof modRevision.value === 'string' ? ', without quotes' : ''}`,
     );
   }
+  const cluster = fields.get('cluster');
+  if (cluster !== undefined && typeof cluster.value !== 'string')
+    throw new LineError(cluster.column, 'cluster must be text');
   return {
     key: decodeBytesField(fields, 'key', (bytes) => checkKey(bytes)),
     value: decodeBytesField(fields, 'value', (bytes) => checkValue(allowLargeValue(bytes))),
     modRevision: modRevision?.value as number | undefined,
+    cluster: cluster?.value as string | undefined,
+    expiresAtMs: decodeDeadline(fields),
   };
+}
+
+function decodeDeadline(fields: ReadonlyMap<FieldName, Field>): number | undefined {
+  const [field, lease] = [fields.get('expiresAt'), fields.get('leaseId')];
+  if (field === undefined) {
+    if (lease === undefined || lease.value === 0) return undefined;
+    throw new LineError(
+      lease.column,
+      'the key has a lease, and would become permanent; use kvorum export, which writes "expiresAt", or remove "leaseId"',
+    );
+  }
+  const expiresAtMs = typeof field.value === 'string' ? parseZonedTime(field.value) : undefined;
+  if (expiresAtMs !== undefined) return expiresAtMs;
+  throw new LineError(field.column, 'expiresAt must be a time with a zone, such as "2026-01-31T14:06:00Z"');
 }
 
 /** Names the likely cause of a syntax error and its fix, as text to append to the message. It may be empty. */

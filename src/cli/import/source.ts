@@ -19,8 +19,6 @@ export interface ImportSourceOptions extends CsvOptions, YamlOptions {
   readonly format?: ImportFormat | undefined;
   /** Put before every key. */
   readonly prefix?: Uint8Array | undefined;
-  /** Which keys to write: all, those that do not exist, or those that are unmodified since the export. */
-  readonly writeCondition: 'all' | 'absent' | 'unchanged';
   readonly signal: AbortSignal;
 }
 
@@ -52,9 +50,6 @@ export async function openSource(options: ImportSourceOptions): Promise<ImportSo
   const checkSeparator = createSeparatorCheck(prefix, printMessage);
   if (format === 'export')
     return { name, isRereadable: isFile(file), entries: () => readExportFile(options, name, checkSeparator) };
-  if (options.writeCondition === 'unchanged') {
-    throw new UsageError(`--if-unchanged needs the revisions of an export, but ${name} is read as ${format}`);
-  }
   const bytes = await readWholeFile(options, name, format === 'yaml' ? yamlMiBMax : documentMiBMax);
   const { readDocument } = await import('./document.js');
   const warn = (message: string): void => printMessage(`${name}: ${message}`);
@@ -104,7 +99,7 @@ async function* readExportFile(
   name: string,
   checkSeparator: (key: Uint8Array) => void,
 ): AsyncGenerator<NumberedLine, void> {
-  const { file, format, writeCondition, prefix, signal } = options;
+  const { file, format, prefix, signal } = options;
   let isKnownExport = (format ?? formatFromName(file)) === 'export';
   let lineNumber = 0;
   for await (const line of readLines(openStream(options), name)) {
@@ -114,9 +109,6 @@ async function* readExportFile(
     try {
       const entry = parseEntryLine(line);
       isKnownExport = true;
-      if (writeCondition === 'unchanged' && entry.modRevision === undefined) {
-        throw new LineError(1, 'missing "modRevision", which --if-unchanged requires');
-      }
       const key = prefix === undefined ? entry.key : Buffer.concat([prefix, entry.key]);
       if (key.length > storeLimits.keyBytesMax) {
         throw new LineError(

@@ -6,8 +6,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { BackupDecoder } from '../../backup/decoder.js';
+import type { BackupHeader } from '../../backup/header.js';
 import { assertDefined } from '../../base/assert.js';
 import { asBuffer, putUint64, uint64At, type ByteString } from '../../base/bytes.js';
+import { KvorumError } from '../../base/errors.js';
 import { mebibyte } from '../../base/settings.js';
 import type { SavedVersion } from '../../kv/backup/types.js';
 import type { LeaseId, Revision } from '../../kv/commands.js';
@@ -37,6 +39,15 @@ const recordHeaderBytes = 16;
 /** About what an operation costs in memory besides its key and value. */
 const operationOverheadBytes = 256;
 const pageRecordsMax = 1_024;
+
+/** Reads a decrypted backup up to its header. Rejects with `CORRUPT` or `FORMAT`. */
+export async function readHeader(backup: AsyncIterable<Uint8Array>): Promise<BackupHeader> {
+  const decoder = new BackupDecoder();
+  for await (const chunk of backup) {
+    for (const part of decoder.push(chunk)) if (part.kind === 'header') return part.header;
+  }
+  throw new KvorumError('CORRUPT', 'the backup is truncated: it ends in its header');
+}
 
 /** `backup` must be verified, and its history must include the revision. The temporary store is in `TMPDIR`. */
 export async function* readKeysAtRevision(

@@ -96,25 +96,29 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     await etcd('kv/txn', { success: puts });
     await etcd('kv/put', { key: base64('large'), value: base64(large) });
     await etcd('lease/grant', { ID: '9223372036854775000', TTL: 3_600 });
-    revision = await etcd('kv/put', { key: base64('leased'), lease: '9223372036854775000' });
+    await etcd('kv/put', { key: base64('cart'), lease: '9223372036854775000' });
+    // As numbers, the two IDs are equal.
+    await etcd('lease/grant', { ID: '9223372036854775001', TTL: 599 });
+    revision = await etcd('kv/put', { key: base64('registration'), lease: '9223372036854775001' });
     kv = await connectTo(target.endpoints);
   });
   afterAll(cleanUpAll);
 
-  test('a dry run prints the keys without a lease, and neither writes nor raises the revision', async () => {
+  test('a dry run prints the keys, and neither writes nor raises the revision', async () => {
     const before = await kv.countWithRevision();
     const { code, stdout, stderr } = await runImport('--dry-run');
     expect(code, stderr).toBe(0);
     expect(stdout).toContain('k/99\t99\n');
-    expect(stderr).toContain('would import 102 keys');
+    expect(stderr).toContain('would import 103 keys');
     expect(await kv.countWithRevision()).toEqual(before);
   });
 
-  test('copies the keys without a lease through the first endpoint that responds, above the revision of etcd', async () => {
+  test('copies the keys through the first endpoint that responds, above the revision of etcd', async () => {
     const { code, stdout, stderr } = await runImport('--json');
     expect([code, stderr]).toEqual([0, '']);
-    expect(JSON.parse(stdout)).toMatchObject({ written: 102, leased: 1, revision });
-    expect(await kv.count()).toBe(102);
+    expect(JSON.parse(stdout)).toMatchObject({ written: 103, leased: 1, revision });
+    expect(await kv.count()).toBe(103);
+    expect((await kv.getTtl('cart'))?.remainingMs).toBeGreaterThan(3_000_000);
     expect((await kv.get('k/99'))?.text()).toBe('99');
     expect(large.equals((await kv.get('large'))?.value ?? binaryKey)).toBe(true);
     expect((await kv.get(binaryKey))?.modRevision).toBeGreaterThan(revision);
@@ -147,7 +151,8 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       await etcd('kv/put', { key: base64('moving'), value: base64(`${++writes}`) });
       return response;
     };
-    const run = (force: boolean) => importFromEtcd(kv, source, { ...common, writeCondition: 'all', json: true, force });
+    const run = (force: boolean) =>
+      importFromEtcd(kv, source, { ...common, writeCondition: 'all', json: true, force, history: 'keep' });
     await expect(run(false)).rejects.toMatchObject({
       code: 'CONFLICT',
       message: expect.stringContaining('--force'),
@@ -169,7 +174,14 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       return response;
     };
     try {
-      await importFromEtcd(kv, source, { ...common, prefix, writeCondition: 'all', json: true, force: false });
+      await importFromEtcd(kv, source, {
+        ...common,
+        prefix,
+        writeCondition: 'all',
+        json: true,
+        force: false,
+        history: 'keep',
+      });
     } finally {
       source.close();
     }
@@ -181,7 +193,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
 
   test('ignores keys outside the prefix and leases that end, and raises the revision past them', async () => {
     await put('app/a');
-    await etcd('lease/grant', { ID: 7, TTL: 3_600 });
+    await etcd('lease/grant', { ID: 7, TTL: 500 });
     await put('app/leased', { lease: 7 });
     let latest = 0;
     await importPrefix('app/', async (call) => {
@@ -198,6 +210,21 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
       await put('app/a');
       await expect(importPrefix('app/', (call) => call === 1 && change())).rejects.toMatchObject({ code: 'CONFLICT' });
     }
+  });
+
+  test('fails if a long lease is revoked meanwhile', async () => {
+    await etcd('lease/grant', { ID: 8, TTL: 3_600 });
+    await put('app/a', { lease: 8 });
+    const revoke = (call: number): unknown => call === 3 && etcd('lease/revoke', { ID: 8 });
+    await expect(importPrefix('app/', revoke)).rejects.toMatchObject({ code: 'CONFLICT' });
+  });
+
+  test('overwrites a key of the cluster only on request', async () => {
+    await kv.put('k/1', 'later');
+    expect((await runImport('--prefix', 'k/', '--keep-history')).code).toBe(4);
+    expect((await kv.get('k/1'))?.text()).toBe('later');
+    expect((await runImport('--prefix', 'k/', '--keep-history', '--overwrite')).code).toBe(0);
+    expect((await kv.get('k/1'))?.text()).toBe('1');
   });
 
   test('goes on when its only endpoint loses connections', async () => {
@@ -241,7 +268,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     expect(refused.code).not.toBe(0);
     expect(refused.stderr).toContain('authentication failed');
     expect((await runImport('--etcd-user', 'root:se:cret')).stdout).toContain(
-      'wrote 1 key, 102 already had the same value, 1 skipped',
+      'wrote 1 key, 103 already had the same value, 1 skipped',
     );
   });
 });
