@@ -23,7 +23,7 @@ const readKeysMax = 128;
 
 /** `entry` holds a record with `partial`. Returns early if another process changes it. Throws `COMPACTED`. */
 export async function undoPartialRevision(target: Kvorum, entry: Entry, signal: AbortSignal): Promise<void> {
-  const { partial } = parseRecord(entry.value) ?? {};
+  const newest = parseRecord(entry.value);
   const whole = await findLastWholeStep(target, entry.modRevision, signal);
   const { keys, hasClientWrites } = await findKeysOfPieces(target, whole, signal);
   let { modRevision } = entry;
@@ -36,10 +36,14 @@ export async function undoPartialRevision(target: Kvorum, entry: Entry, signal: 
   for (let at = 0; at < keys.length; at += readKeysMax) {
     const writes = await readEarlierState(target, keys.slice(at, at + readKeysMax), whole.revision, signal);
     for (const piece of splitIntoTransactions(writes)) {
-      if (!(await commit(piece, { ...whole.record, partial, writer: `undo/${modRevision}` }))) return;
+      if (!(await commit(piece, { ...whole.record, partial: newest?.partial, writer: `undo/${modRevision}` }))) return;
     }
   }
-  await commit([], { ...whole.record, writer: `undo/${modRevision}`, hasClientWrites: hasClientWrites || undefined });
+  await commit([], {
+    ...whole.record,
+    writer: `undo/${modRevision}`,
+    hasClientWrites: hasClientWrites || newest?.hasClientWrites,
+  });
 }
 
 async function findLastWholeStep(target: Kvorum, newest: Revision, signal: AbortSignal): Promise<WholeStep> {

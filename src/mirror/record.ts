@@ -30,7 +30,7 @@ export interface MirrorRecord {
   readonly partial?: number | undefined;
   /** No mirrored key expires, so a mirror that resumes need not search for such keys. */
   readonly permanentOnly?: true | undefined;
-  /** A takeover has undone the `partial` revision, and found writes of clients after the mirror's last whole step. */
+  /** A client has written a mirrored key in the target, before the step that stored this record. */
   readonly hasClientWrites?: true | undefined;
   /** In the `released` phase, the revision to which the target must be raised. */
   readonly raiseTo?: number | undefined;

@@ -41,6 +41,8 @@ export class MirrorTarget {
   recordModRevision = 0;
   /** The target's own revision at the last `read`. */
   lastReadRevision = 0;
+  /** Called when a step is known to be written, with the last revision of the target that was seen before it. */
+  onStep: (previous: number, revision: number) => void = () => undefined;
   private readonly client: Kvorum;
   private readonly retrier: OutageRetrier;
   private readonly env: MirrorEnv;
@@ -148,7 +150,7 @@ export class MirrorTarget {
       if (!KvorumError.is(error, 'TOO_LARGE')) throw error;
     });
     if (result?.succeeded === true) {
-      this.recordModRevision = result.revision;
+      this.noteWritten(result.revision);
       return true;
     }
     // Steps that are sent early from now on would overtake this one, and fail too.
@@ -159,7 +161,7 @@ export class MirrorTarget {
   /** Writes a step whose predecessors are all written. */
   private async writeNext(step: MirrorStep): Promise<void> {
     const { succeeded, revision } = await this.commit(withRecord(step));
-    if (succeeded) this.recordModRevision = revision;
+    if (succeeded) this.noteWritten(revision);
     else if (!(await this.isWritten(step))) throw recordChangedError();
   }
 
@@ -171,8 +173,13 @@ export class MirrorTarget {
     const entry = await this.fetchRecord();
     const values = [encodeRecord(record), ...this.pendingSteps.map(({ recordValue }) => recordValue)];
     if (entry === undefined || !values.some((value) => Buffer.compare(entry.value, value) === 0)) return false;
-    this.recordModRevision = entry.modRevision;
+    this.noteWritten(entry.modRevision);
     return true;
+  }
+
+  private noteWritten(revision: number): void {
+    this.onStep(Math.max(this.recordModRevision, this.lastReadRevision), revision);
+    this.recordModRevision = revision;
   }
 
   private commit(

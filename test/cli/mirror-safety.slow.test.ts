@@ -1,4 +1,4 @@
-// A mirror exposes no protected keys, and a takeover leaves no part of a transaction.
+// A mirror exposes no protected keys and notices a client of its target, and a takeover leaves no part of a transaction.
 
 import { describe, expect, test, vi } from 'vitest';
 import { KvorumError, type Kvorum } from '../../src/client/index.js';
@@ -28,6 +28,24 @@ test('protected keys are copied only into a cluster with access control', async 
   await reportAccessEnabled(pair.target);
   await pair.bring();
   expect(await pair.target.get('secret')).toBeDefined();
+});
+
+test("a client's write in the target stops a running mirror for good, but a lock or a key outside the range does not", async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  const range = { prefix: 'k/' };
+  const running = pair.mirror({ range });
+  await pair.reached(running, (await source.put('k/a', '1')).revision);
+  await target.lock('k/lock');
+  await target.put('own', '1');
+  await source.put('k/a', '2');
+  await pair.from.advance(2_000);
+  await pair.reached(running, (await source.put('k/a', '3')).revision);
+  await target.put('k/order', '1');
+  await source.put('k/a', '4');
+  expect(await running.ended).toMatchObject({ message: expect.stringContaining('has written k/order') as string });
+  expect(await pair.mirror({ range }).ended).toMatchObject({ code: 'CONFLICT' });
+  await pair.bring({ range, overwrite: true });
 });
 
 describe('a takeover after the first pieces of a large transaction', () => {
