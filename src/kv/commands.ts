@@ -637,3 +637,9 @@ export const kvLimits = {
   /** Large enough for any identity URI. */
   principalBytesMax: 160,
 } as const;
+
+/**
+ * An etcd client can give a key a TTL only through a lease, and uses the same leases for its locks and registrations.
+ * Those are short, because they must end soon after their holder, so a lease of at least this length counts as a TTL.
+ */
+export const copiedEtcdLeaseTtlMsMin = 600_000;

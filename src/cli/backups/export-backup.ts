@@ -2,8 +2,12 @@
 
 import { checkRange } from '../../client/arguments.js';
 import type { RangeSelection } from '../../client/index.js';
-import { backupAgeMs, decodeLeases } from '../../kv/backup/ttl-leases.js';
-import { readHeader, readKeysAtRevision, type SavedEntry } from '../../server/backup/keys-at-revision.js';
+import {
+  readHeader,
+  readKeysAtRevision,
+  savedDeadlines,
+  type SavedEntry,
+} from '../../server/backup/keys-at-revision.js';
 import { openBackupAtMoment } from '../../server/backup/moment-source.js';
 import { printMessage } from '../terminal/output.js';
 import { writeExport, type ExportOutputOptions } from './export.js';
@@ -32,14 +36,8 @@ export async function exportFromBackup(
   try {
     const { revision, written, uncertain } = backup;
     const header = await readHeader(backup);
-    const nowMs = Date.now();
-    const savedAtMs = nowMs - backupAgeMs(header, nowMs);
     // An overdue key is exported too, with its deadline, so that the file shows what an import will skip.
-    const deadlines = new Map(
-      decodeLeases(header)
-        .values()
-        .map(({ id, remainingMs }) => [id, { expiresAtMs: savedAtMs + remainingMs }]),
-    );
+    const deadlines = savedDeadlines(header, Date.now());
     async function* readEntries(): AsyncGenerator<SavedEntry, void> {
       for await (const entry of readKeysAtRevision(backup, { ...bounds, revision })) {
         signal.throwIfAborted();

@@ -1,10 +1,9 @@
 // `kvorum export`: writes keys and values as JSON lines, which users can read, edit and import.
 
-import { copyCalls } from '../../client/copy-calls.js';
+import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { toJsonLine, bytesToJson } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
-import type { LeaseId } from '../../kv/commands.js';
 import { clusterTagOf } from '../import/entry-lines.js';
 import { suggestsOtherThanExport } from '../import/formats.js';
 import { failOnStdoutWriteError, printMessage, writeData } from '../terminal/output.js';

@@ -1,7 +1,7 @@
 // Decides what an import does with one line, given the key's present state.
 
 import type { Entry } from '../../client/index.js';
-import type { LeaseId } from '../../kv/commands.js';
+import type { LeaseId } from '../../client/copy-calls.js';
 import type { EntryLine } from '../import/entry-lines.js';
 import type { LeaseDeadline } from './lease-deadlines.js';
 

@@ -3,9 +3,9 @@
 
 import { escapeKey } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
-import { copyCalls } from '../../client/copy-calls.js';
+import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
+import { storeLimits } from '../../client/engine/limits.js';
 import { KvorumError, type CallOptions, type Entry, type KvorumClient } from '../../client/index.js';
-import { kvLimits, type LeaseId } from '../../kv/commands.js';
 import { LongLeases, needsLongLease } from '../../mirror/long-leases.js';
 import { clusterTagOf, type NumberedLine } from '../import/entry-lines.js';
 import { printMessage } from '../terminal/output.js';
@@ -134,7 +134,7 @@ export class ImportWriter {
 
   async #expiryFor(expiresAtMs: number): Promise<{ ttlMs: number } | { lease: LeaseId }> {
     const nowMs = Date.now();
-    const ttlMs = Math.max(kvLimits.leaseTtlMsMin, Math.ceil(expiresAtMs - nowMs));
+    const ttlMs = Math.max(storeLimits.leaseTtlMsMin, Math.ceil(expiresAtMs - nowMs));
     if (!needsLongLease(ttlMs)) return { ttlMs };
     return { lease: await this.#longLeases.leaseFor(expiresAtMs, nowMs, this.#callOptions) };
   }

@@ -1,9 +1,8 @@
 // Reads when the leases of some keys end, for an export or an import.
 
 import { toByteString } from '../../base/bytes.js';
-import { copyCalls } from '../../client/copy-calls.js';
+import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
 import type { CallOptions, Entry, KvorumClient } from '../../client/index.js';
-import type { LeaseId } from '../../kv/commands.js';
 
 export interface LeaseDeadline {
   /** In Unix milliseconds by this machine's clock. */

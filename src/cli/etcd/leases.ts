@@ -1,6 +1,6 @@
 // Looks up the leases of etcd's keys, once each, to decide which keys an import copies and when they expire.
 
-import { copiedEtcdLeaseTtlMsMin } from '../../kv/copied-leases.js';
+import { copiedEtcdLeaseTtlMsMin } from '../../client/copy-calls.js';
 import type { EtcdSource } from './source.js';
 
 /** It holds one entry for each lease of etcd that it has seen. */

@@ -11,6 +11,7 @@ import { assertDefined } from '../../base/assert.js';
 import { asBuffer, putUint64, uint64At, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { mebibyte } from '../../base/settings.js';
+import { backupAgeMs, decodeLeases } from '../../kv/backup/ttl-leases.js';
 import type { SavedVersion } from '../../kv/backup/types.js';
 import type { LeaseId, Revision } from '../../kv/commands.js';
 import { liveKey, livePrefix, prefixRange } from '../../kv/records/schema.js';
@@ -47,6 +48,16 @@ export async function readHeader(backup: AsyncIterable<Uint8Array>): Promise<Bac
     for (const part of decoder.push(chunk)) if (part.kind === 'header') return part.header;
   }
   throw new KvorumError('CORRUPT', 'the backup is truncated: it ends in its header');
+}
+
+/** When the backup's leases end, in Unix milliseconds, as a restore at `nowMs` would count it. */
+export function savedDeadlines(header: BackupHeader, nowMs: number): Map<LeaseId, { readonly expiresAtMs: number }> {
+  const savedAtMs = nowMs - backupAgeMs(header, nowMs);
+  return new Map(
+    decodeLeases(header)
+      .values()
+      .map(({ id, remainingMs }) => [id, { expiresAtMs: savedAtMs + remainingMs }]),
+  );
 }
 
 /** `backup` must be verified, and its history must include the revision. The temporary store is in `TMPDIR`. */
