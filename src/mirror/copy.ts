@@ -56,7 +56,7 @@ function isUpToDate(found: MirroredEntry, wanted: MirroredEntry): boolean {
 type EntryPair = readonly [key: Uint8Array, left: MirroredEntry | undefined, right: MirroredEntry | undefined];
 
 /** Merges two sorted streams, yielding each key with its entry on either side. */
-export async function* mergeByKey(
+async function* mergeByKey(
   left: AsyncGenerator<MirroredEntry, void>,
   right: AsyncGenerator<MirroredEntry, void>,
 ): AsyncGenerator<EntryPair> {

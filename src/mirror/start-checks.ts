@@ -2,9 +2,8 @@
 
 import { escapeKey } from '../base/escapes.js';
 import { KvorumError, type RangeSelection } from '../client/index.js';
-import { mergeByKey } from './copy.js';
-import { MirroredKeys, type MirroredEntry, type MirroredKeysOptions } from './mirrored-keys.js';
-import { scanWithRetries, type MirrorSide } from './outages.js';
+import { MirroredKeys, type MirroredKeysOptions } from './mirrored-keys.js';
+import { scanWithRetries } from './outages.js';
 import { overwriteAdvice, parseRecord, recordKey } from './record.js';
 import type { MirrorTarget } from './target.js';
 
@@ -38,21 +37,6 @@ export class StartChecks {
       );
     }
     return sourceId;
-  }
-
-  /** An empty prefix is usually an unset shell variable, and the switch-over would also compact what it deletes. */
-  async checkCopyDeletesNothing(): Promise<void> {
-    const scan = (side: MirrorSide): AsyncGenerator<MirroredEntry, void> => {
-      const options = { keysOnly: true, signal: this.options.signal };
-      return this.keys.scan(side, scanWithRetries(this.options.retrier, side, this.options[side], options));
-    };
-    for await (const [key, wanted] of mergeByKey(scan('source'), scan('target'))) {
-      if (wanted !== undefined) continue;
-      throw new KvorumError(
-        'INVALID_ARGUMENT',
-        `--prefix is empty, so --overwrite would delete keys of the target, such as ${escapeKey(key)}; to replace all of its keys, omit --prefix`,
-      );
-    }
   }
 
   async checkTargetEmpty(): Promise<void> {

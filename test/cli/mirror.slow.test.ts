@@ -166,18 +166,6 @@ test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
   },
 );
 
-test('refuses an empty prefix only if it would delete keys of the target', async () => {
-  await using pair = await Pair.start();
-  const options = { range: { prefix: '' }, overwrite: true };
-  await pair.source.put('billing/1', 'new');
-  for (const key of ['billing/1', 'orders/1']) await pair.target.put(key, 'old');
-  const refusal = { code: 'INVALID_ARGUMENT', message: expect.stringContaining('such as orders/1') as string };
-  expect([await pair.mirror(options).ended, await pair.target.count()]).toMatchObject([refusal, 2]);
-  await pair.target.delete('orders/1');
-  await pair.bring(options);
-  expect((await pair.target.get('billing/1'))?.text()).toBe('new');
-});
-
 test('stops if the history is compacted, and copies again with overwrite', async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;
