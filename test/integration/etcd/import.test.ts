@@ -267,7 +267,7 @@ describeWithProgram('etcd', 'an import from etcd', (program) => {
     const refused = await runImport('--etcd-user', 'root', '--etcd-password', 'wrong');
     expect(refused.code).not.toBe(0);
     expect(refused.stderr).toContain('authentication failed');
-    expect((await runImport('--etcd-user', 'root:se:cret')).stdout).toContain(
+    expect((await runImport('--etcd-user', 'root:se:cret', '--overwrite', '--keep-history')).stdout).toContain(
       'wrote 1 key, 103 already had the same value, 1 skipped',
     );
   });
