@@ -4,8 +4,6 @@ import type { LeaseId } from '../kv/commands.js';
 import type { LeaseTimes } from './leases/lease-times.js';
 import type { CallOptions } from './options.js';
 
-export { copiedEtcdLeaseTtlMsMin, type LeaseId } from '../kv/commands.js';
-
 /** The symbol that names the client's method that returns its `CopyCalls`. It is not part of the public API. */
 export const copyCalls = Symbol('copyCalls');
 

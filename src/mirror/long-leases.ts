@@ -3,12 +3,16 @@
 
 import { copyCalls } from '../client/copy-calls.js';
 import type { CallOptions, Kvorum, KvorumClient } from '../client/index.js';
-import { kvLimits, type LeaseId } from '../kv/commands.js';
+import { copiedEtcdLeaseTtlMsMin, kvLimits, type LeaseId } from '../kv/commands.js';
 
 /** Keys that expire on the same day share a lease, which delays them by less than the 5% that a `ttlMs` allows. */
 const dayMs = 86_400_000;
 /** The number of keys that a lease can always hold, even if all have the maximum length. */
 const keysPerLease = 1_000;
+
+export function isCopiedEtcdLease(grantedTtlMs: number): boolean {
+  return grantedTtlMs >= copiedEtcdLeaseTtlMsMin;
+}
 
 export function needsLongLease(ttlMs: number): boolean {
   return ttlMs > kvLimits.leaseTtlMsMax;

@@ -1,6 +1,6 @@
 // `kvorum export`: writes keys and values as JSON lines, which users can read, edit and import.
 
-import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
+import { copyCalls } from '../../client/copy-calls.js';
 import type { Entry, KvorumClient, RangeSelection } from '../../client/index.js';
 import { toJsonLine, bytesToJson } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
@@ -33,7 +33,7 @@ export interface ExportSource {
   /** Called after the first entry. */
   clusterId(): string | undefined;
   /** When the entries' leases end, in Unix milliseconds. It lacks those that a copy does not carry. */
-  readDeadlines(entries: readonly ExportedEntry[]): Promise<ReadonlyMap<LeaseId, { readonly expiresAtMs: number }>>;
+  readDeadlines(entries: readonly ExportedEntry[]): Promise<ReadonlyMap<number, { readonly expiresAtMs: number }>>;
 }
 
 /** Entries are written, and their leases looked up, in chunks of at most about this size. */

@@ -1,7 +1,6 @@
 // Decides what an import does with one line, given the key's present state.
 
 import type { Entry } from '../../client/index.js';
-import type { LeaseId } from '../../client/copy-calls.js';
 import type { EntryLine } from '../import/entry-lines.js';
 import type { LeaseDeadline } from './lease-deadlines.js';
 
@@ -23,7 +22,7 @@ export interface ImportContext {
 
 export type ImportDecision =
   | { readonly kind: 'same' | 'left' | 'expired' }
-  | { readonly kind: 'written'; readonly expiresAtMs?: number; readonly lease?: LeaseId };
+  | { readonly kind: 'written'; readonly expiresAtMs?: number; readonly lease?: number };
 
 /** Two readings of one deadline differ by their latency. */
 const toleranceMs = 2_000;

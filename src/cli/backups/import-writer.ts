@@ -3,7 +3,7 @@
 
 import { escapeKey } from '../../base/escapes.js';
 import { countOf } from '../../base/plural.js';
-import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
+import { copyCalls } from '../../client/copy-calls.js';
 import { storeLimits } from '../../client/engine/limits.js';
 import { KvorumError, type CallOptions, type Entry, type KvorumClient } from '../../client/index.js';
 import { LongLeases, needsLongLease } from '../../mirror/long-leases.js';
@@ -132,7 +132,7 @@ export class ImportWriter {
     });
   }
 
-  async #expiryFor(expiresAtMs: number): Promise<{ ttlMs: number } | { lease: LeaseId }> {
+  async #expiryFor(expiresAtMs: number): Promise<{ ttlMs: number } | { lease: number }> {
     const nowMs = Date.now();
     const ttlMs = Math.max(storeLimits.leaseTtlMsMin, Math.ceil(expiresAtMs - nowMs));
     if (!needsLongLease(ttlMs)) return { ttlMs };

@@ -1,7 +1,7 @@
 // Reads when the leases of some keys end, for an export or an import.
 
 import { toByteString } from '../../base/bytes.js';
-import { copyCalls, type LeaseId } from '../../client/copy-calls.js';
+import { copyCalls } from '../../client/copy-calls.js';
 import type { CallOptions, Entry, KvorumClient } from '../../client/index.js';
 
 export interface LeaseDeadline {
@@ -15,7 +15,7 @@ export async function readLeaseDeadlines(
   client: KvorumClient,
   entries: readonly Pick<Entry, 'key' | 'leaseId'>[],
   options: CallOptions,
-): Promise<Map<LeaseId, LeaseDeadline>> {
+): Promise<Map<number, LeaseDeadline>> {
   const keyByLease = new Map(entries.filter(({ leaseId }) => leaseId !== 0).map(({ leaseId, key }) => [leaseId, key]));
   const leases = [...keyByLease].map(([leaseId, key]) => ({ leaseId, key: toByteString(key) }));
   const found = await client[copyCalls]().readCopiedLeases(leases, options);

@@ -1,6 +1,6 @@
 // Looks up the leases of etcd's keys, once each, to decide which keys an import copies and when they expire.
 
-import { copiedEtcdLeaseTtlMsMin } from '../../client/copy-calls.js';
+import { isCopiedEtcdLease } from '../../mirror/long-leases.js';
 import type { EtcdSource } from './source.js';
 
 /** It holds one entry for each lease of etcd that it has seen. */
@@ -16,7 +16,7 @@ export class EtcdLeases {
   async deadlineOf(id: bigint): Promise<number | undefined> {
     if (!this.#deadlines.has(id)) {
       const { TTL, grantedTTL } = await this.#source.leaseTimeToLive(id);
-      const isCopied = TTL >= 0 && grantedTTL * 1_000 >= copiedEtcdLeaseTtlMsMin;
+      const isCopied = TTL >= 0 && isCopiedEtcdLease(grantedTTL * 1_000);
       // etcd rounds the time left down to seconds.
       this.#deadlines.set(id, isCopied ? Date.now() + (TTL + 1) * 1_000 : undefined);
     }
