@@ -40,7 +40,8 @@ test('a user with only the rights that a command needs causes no refusal', async
     (await runCommand(line.split(' '), { environment: { ...environment, KVORUM_TOKEN: token } })).code === 0;
   expect(await succeeds('lock jobs/report --wait 0')).toBe(false);
   const lines = ['lock --show jobs/report', 'task show jobs/mails/ one', 'task workers jobs/mails/'];
-  for (const line of [...lines, 'log retention log/ 90d', 'kit overview log/'])
+  expect(await succeeds('log retention log/ 90d')).toBe(false);
+  for (const line of [...lines, 'log retention log/ 90d --yes', 'kit overview log/'])
     expect(await succeeds(line), line).toBe(true);
   expect(await succeeds('access user put other')).toBe(false);
 
