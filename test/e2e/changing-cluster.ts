@@ -81,7 +81,8 @@ export class ChangingCluster {
 
   joinFlags(name: string, address: string, flags: readonly string[] = []): string[] {
     const [member] = this.endpoints;
-    return ['--join', member ?? '', '--token', this.token(), '--node', name, '--address', address, ...flags];
+    const usual = { '--join': member ?? '', '--token': this.token(), '--node': name, '--address': address };
+    return [...Object.entries(usual).flatMap((option) => (flags.includes(option[0]) ? [] : option)), ...flags];
   }
 
   /** Creates a join token, as `kvorum member token` does. */

@@ -116,7 +116,10 @@ test('scheduled backups survive an unusable or full directory and a restart, and
   await first.stop();
 
   const saved = names().sort();
-  const { metric } = await startOne({ backup: { directory } }, { dataDirectory: first.dataDirectory });
+  const { metric } = await startOne(
+    { backup: { directory } },
+    { dataDirectory: first.dataDirectory, dropSettings: true },
+  );
   const restartedMs = Date.now();
   const savedSeconds = await until(
     async () => (await metric('backup_last_success_timestamp_seconds')) || undefined,
