@@ -53,11 +53,14 @@ export async function salvageLog(directory: string, afterIndex: LogIndex): Promi
   return scan;
 }
 
-/** Tests the kind and the reserved bytes, which spares a long checksum at most offsets within corrupt data. */
+/**
+ * Tests the kind, and the highest bytes of the index and the term, which are always zero. That spares a long checksum at
+ * most offsets within corrupt data.
+ */
 function mayBeFrame(bytes: Buffer, at: number): boolean {
   if (at + frameHeaderBytes > bytes.length) return false;
   const kind = bytes.readUInt8(at + 8);
-  return kind > 0 && kind <= frameKinds.commit && bytes.readUInt16LE(at + 10) === 0;
+  return kind > 0 && kind <= frameKinds.commit && bytes[at + 23] === 0 && bytes[at + 31] === 0;
 }
 
 class LogScan implements SalvagedLog {
