@@ -1,6 +1,7 @@
 // Implements `undo`. It restores a whole revision in one transaction or changes nothing, never overwrites a later
 // write, and never restores a key without the lease or TTL that it had.
 
+import { shellCommand } from '../../base/printed-command.js';
 import { toByteString, type ByteString } from '../../base/bytes.js';
 import { KvorumError } from '../../base/errors.js';
 import { isIndexStatus } from '../../base/index-registration.js';
@@ -47,7 +48,7 @@ export async function undo(
   const adviseRevert = (error: unknown): never => {
     if (!KvorumError.is(error, 'TOO_LARGE') && !KvorumError.is(error, 'CONFLICT')) throw error;
     const { code, message, details } = error;
-    const advice = `to restore the keys that can be restored, use kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`;
+    const advice = `to restore the keys that can be restored, use ${shellCommand`kvorum revert --prefix <prefix> --from ${revision - 1} --to ${revision}`}`;
     throw new KvorumError(code, `${message}; ${advice}`, { details, cause: error });
   };
   const last = await readLastChanges(calls, span, revision - 1, revision).catch(adviseRevert);

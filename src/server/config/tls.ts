@@ -4,6 +4,7 @@
 import { lstatSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { createSecureContext } from 'node:tls';
+import { shellCommand } from '../../base/printed-command.js';
 import type { Identity, NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
 import { decodeLeniently } from '../../base/file-text.js';
@@ -92,7 +93,7 @@ export function loadTlsPolicy(
     if (identity.kind !== 'node' || identity.name !== nodeId) {
       throw new KvorumError(
         'CONFIG',
-        `${certificate} belongs to ${identityUri(identity)}, but this is node ${nodeId}: install this node's certificate, or remove the file and its key and run kvorum cert node ${nodeId}`,
+        `${certificate} belongs to ${identityUri(identity)}, but this is node ${nodeId}: install this node's certificate, or remove the file and its key and run ${shellCommand`kvorum cert node ${nodeId}`}`,
       );
     }
   }

@@ -2,6 +2,7 @@
 // reachable majority. No side effects. Every change of voters goes through a joint configuration
 // (wire/commands/members.ts), which the leader leaves automatically.
 
+import { shellCommand } from '../../base/printed-command.js';
 import { assertNever } from '../../base/assert.js';
 import type { NodeId } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -181,7 +182,7 @@ function checkSameJoinOptions(member: ClusterMember, change: JoinChange): void {
   if (mismatch === undefined) return;
   throw new KvorumError(
     'CONFLICT',
-    `${mismatch}: start it with the same options, or remove it (kvorum member remove ${member.nodeId}) and its data directory`,
+    `${mismatch}: start it with the same options, or remove it (${shellCommand`kvorum member remove ${member.nodeId}`}) and its data directory`,
   );
 }
 
