@@ -26,7 +26,9 @@ beforeEach(() => {
 });
 afterEach(() => {
   rmSync(join(directory, '..'), { recursive: true });
-  process.env = { ...before };
+  // The object stays the same, because `vi.stubEnv` in other files of this process holds on to it.
+  for (const name of [...variables, 'XDG_CONFIG_HOME']) delete process.env[name];
+  Object.assign(process.env, before);
 });
 
 const save = (clusters: unknown, mode = 0o644): void => {
