@@ -68,7 +68,7 @@ test('no flag lets a node bypass the smallest-id rule', async () => {
 test.each([
   ['cut off', 'CORRUPT', whole.subarray(0, -1)],
   ['altered', 'CORRUPT', Buffer.from(whole).fill(1, whole.length - 1)],
-  ['of a newer format', 'FORMAT', Buffer.from(whole).fill(5, 11, 12)],
+  ['of a newer format', 'FORMAT', Buffer.from(whole).fill(6, 11, 12)],
   ['of a newer level', 'FORMAT', backupOf([], { ...header, formatLevel: 99 })],
 ])('a file that is %s is rejected when it is opened', async (_, code, bytes) => {
   const path = fileOf(bytes);
