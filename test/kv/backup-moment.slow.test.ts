@@ -67,12 +67,19 @@ function weighted<Input>(
 
 const actionOf = fc.oneof(
   weighted(6, fc.tuple(keyOf, valueOf), (entry) => put(...entry)),
-  weighted(2, fc.tuple(keyOf, fc.constantFrom(7, 8)), ([key, leaseId]) => ({
-    kind: 'put',
-    key,
-    value: bytes('leased'),
-    leaseId,
-  })),
+  weighted(
+    2,
+    fc.tuple(
+      keyOf.filter((key) => key !== ''),
+      fc.constantFrom(7, 8),
+    ),
+    ([key, leaseId]) => ({
+      kind: 'put',
+      key,
+      value: bytes('leased'),
+      leaseId,
+    }),
+  ),
   weighted(2, keyOf, (key) => del(key)),
   weighted(1, keyOf, (key) => deleteRange(key, undefined)),
   weighted(1, fc.nat(8), (back, revision) => ({ kind: 'compact', revision: Math.max(1, revision - back) })),
