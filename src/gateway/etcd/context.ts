@@ -34,8 +34,8 @@ export const etcdVersion = '3.5.30';
 /** The longest wait for a write or for one step of a read, as in etcd. */
 export const backendTimeoutMs = 7_000;
 
-const responseBytesMax = 64 * 1_048_576;
-const responseTooLargeError = new EtcdError(
+export const responseBytesMax = 64 * 1_048_576;
+export const responseTooLargeError: EtcdError = new EtcdError(
   grpcCodes.RESOURCE_EXHAUSTED,
   `kvorum: the response is over the limit of ${responseBytesMax} bytes; read the range in pages, with a limit`,
 );

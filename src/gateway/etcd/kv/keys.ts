@@ -36,9 +36,12 @@ export function toKeyValue(record: KeyRecord, keysOnly = false): KeyValue {
   };
 }
 
+/** The memory of a record's objects in a response. */
+export const recordOverheadBytes = 128;
+
 /** The memory that a record takes in a response, including its objects. */
 export function recordMemoryBytes({ key, value }: KeyRecord): number {
-  return key.length + value.length + 128;
+  return key.length + value.length + recordOverheadBytes;
 }
 
 /** The exact size of `toKeyValue(record, keysOnly)` as a field of a protobuf message. */

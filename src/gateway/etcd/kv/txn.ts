@@ -5,19 +5,23 @@
 import { assertNever } from '../../../base/assert.js';
 import type { KeySpan, Revision } from '../../../kv/commands.js';
 import { checkMayRead } from '../auth/caller.js';
-import type { EtcdContext } from '../context.js';
+import { responseBytesMax, responseTooLargeError, type EtcdContext } from '../context.js';
 import { etcdErrors } from '../errors.js';
 import type { Message, MessageInit } from '../proto/schema.js';
 import type { EtcdCall } from '../service.js';
 import { allComparesHold } from './compare.js';
 import { checkDeleteLimits } from './delete-limits.js';
 import { isOneKey, parseSpan } from './keys.js';
-import { buildRangeResponse, readRange, selectReadView } from './range.js';
+import { buildRangeResponse, readRange, selectReadView, type RangeRequest } from './range.js';
+import { rangesExceed } from './response-size.js';
 import { allLeaves, toValidationOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, ReadView } from './view.js';
 import { checkNotLagging, readAfterWrite, readKeyValues, rethrowPutError, writeTimeoutMs } from './writes.js';
 
 type TxnResponse = MessageInit<'TxnResponse'>;
+
+/** A response that has reached this size is worth the cost of checking whether the rest of it fits. */
+const uncheckedBytesMax = 1_048_576;
 
 /** The branch that a transaction took. */
 interface SelectedBranch {
@@ -124,6 +128,9 @@ class TxnResponseBuilder {
   private readonly deletedCountByStep: ReadonlyMap<LeafStep, number>;
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
+  private leaves: readonly LeafStep[] = [];
+  /** The ranges whose size has been checked. */
+  private readonly checkedSteps = new Set<LeafStep>();
 
   constructor(
     view: ReadView,
@@ -138,7 +145,12 @@ class TxnResponseBuilder {
     this.revision = view.revision;
   }
 
-  async buildResponse({ succeeded, steps }: SelectedBranch): Promise<TxnResponse> {
+  buildResponse(branch: SelectedBranch): Promise<TxnResponse> {
+    this.leaves = leafSteps(branch);
+    return this.buildBranchResponse(branch);
+  }
+
+  private async buildBranchResponse({ succeeded, steps }: SelectedBranch): Promise<TxnResponse> {
     const responses: MessageInit<'ResponseOp'>[] = [];
     for (const step of steps) {
       responses.push(await this.buildStepResponse(step));
@@ -147,12 +159,26 @@ class TxnResponseBuilder {
     return { header: {}, succeeded, responses };
   }
 
+  /** Checks the ranges from `first` up to the next write, after which they would read another state. */
+  private async checkRangesFrom(first: LeafStep): Promise<void> {
+    const requests: RangeRequest[] = [];
+    for (const step of this.leaves.slice(this.leaves.indexOf(first))) {
+      if (step.kind !== 'range') break;
+      requests.push(step.request);
+      this.checkedSteps.add(step);
+    }
+    const bytesLeft = responseBytesMax - this.view.call.reservedMemoryBytes;
+    if (requests.length > 1 && (await rangesExceed(this.view, requests, bytesLeft))) throw responseTooLargeError;
+  }
+
   private async buildStepResponse(step: LeafStep | SelectedBranch): Promise<MessageInit<'ResponseOp'>> {
     const { view } = this;
     switch (step.kind) {
       case 'branch':
-        return { response_txn: await this.buildResponse(step) };
+        return { response_txn: await this.buildBranchResponse(step) };
       case 'range': {
+        if (view.call.reservedMemoryBytes > uncheckedBytesMax && !this.checkedSteps.has(step))
+          await this.checkRangesFrom(step);
         const result = await readRange(selectReadView(step.request, view), step.request);
         return { response_range: buildRangeResponse({ revision: this.revision }, step.request, result) };
       }
