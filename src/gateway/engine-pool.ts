@@ -44,8 +44,7 @@ export class PooledEngine {
     let view = this.viewsByPrincipal.get(key);
     if (view === undefined) {
       const requester = { principal: withoutAddress(principal), address: principal.address ?? '' };
-      const submitter = key === principal.name ? this.engine : this.engine.createSubmitter(requester);
-      view = new PrincipalEngineView(this.engine, submitter);
+      view = new PrincipalEngineView(this.engine, this.engine.createSubmitter(requester));
       const [oldest = key] = this.viewsByPrincipal.keys();
       if (this.viewsByPrincipal.size >= principalViewsPerEngineMax) this.viewsByPrincipal.delete(oldest);
       this.viewsByPrincipal.set(key, view);

@@ -4,6 +4,7 @@
 import { assertDefined } from '../assert.js';
 import type { Clock, Millis } from '../env.js';
 import { Lane, type LaneEntry, type WriteShare } from './lane.js';
+import { QuietCallers } from './quiet-callers.js';
 import { WriteWindow, type WindowSample, type WindowSettings } from './write-window.js';
 
 /** The cost of grants and renewals that may be in flight in addition to the window. */
@@ -12,6 +13,9 @@ export const leaseShareCost = 512 * 1_024;
 export const leaseReserveCost = 4 * 1_048_576;
 /** The grants and renewals that are accepted beyond a limit on the requests of one connection or session. */
 export const leaseReserveRequests = 1_024;
+
+/** The cost of quiet callers' writes that a sender may have in flight in addition to its window. */
+const quietShareCost = 256 * 1_024;
 
 /** A backlog counts as an overload for this long after it was last seen, plus the latency of a write. */
 const overloadMemoryMs = 1_000;
@@ -29,12 +33,14 @@ export const senderWindow: WindowSettings = {
 export class ScheduledWrite<Item> implements WriteShare {
   readonly item: Item;
   readonly user: string;
-  readonly caller: unknown;
+  readonly caller: object | undefined;
   readonly cost: number;
   /** It takes the lane of the leases: it grants or renews some, or the leader's gate has let it pass. */
   readonly isLease: boolean;
   /** It is a renewal that may overtake grants. The owner sets this before `add`. */
   isUrgentRenewal = false;
+  /** It passes a sender's full window, because its caller writes little. */
+  isQuiet = false;
   arrivalNumber = 0;
   /** Set while the write is queued. */
   entry: LaneEntry<ScheduledWrite<Item>> | undefined = undefined;
@@ -42,7 +48,7 @@ export class ScheduledWrite<Item> implements WriteShare {
   /** Set if the write is timed. The owner clears it for a retry, whose latency says nothing about the window. */
   sample: WindowSample | undefined = undefined;
 
-  constructor(item: Item, user: string, caller: unknown, cost: number, isLease: boolean) {
+  constructor(item: Item, user: string, caller: object | undefined, cost: number, isLease: boolean) {
     this.item = item;
     this.user = user;
     this.caller = caller;
@@ -57,6 +63,9 @@ export class WriteScheduler<Item> {
   private readonly isSender: boolean;
   private readonly renewalLane = new Lane<ScheduledWrite<Item>>();
   private readonly leaseLane = new Lane<ScheduledWrite<Item>>();
+  private readonly quietLane = new Lane<ScheduledWrite<Item>>();
+  private readonly quietCallers = new QuietCallers();
+  private quietCostInFlight = 0;
   private readonly ordinaryLane = new Lane<ScheduledWrite<Item>>();
   private renewalCostInFlight = 0;
   private leaseCostInFlight = 0;
@@ -73,7 +82,7 @@ export class WriteScheduler<Item> {
   }
 
   get hasQueuedWrites(): boolean {
-    return this.renewalLane.cost + this.leaseLane.cost + this.ordinaryLane.cost > 0;
+    return this.renewalLane.cost + this.leaseLane.cost + this.quietLane.cost + this.ordinaryLane.cost > 0;
   }
 
   /** Whether the ordinary lane has a write of this caller. */
@@ -122,7 +131,9 @@ export class WriteScheduler<Item> {
     return true;
   }
 
-  add(write: ScheduledWrite<Item>): void {
+  /** A sender passes `arrivedMs`. The leader decides who goes first, so a quiet caller's write must not wait before it. */
+  add(write: ScheduledWrite<Item>, arrivedMs?: Millis): void {
+    write.isQuiet = arrivedMs !== undefined && this.passesWindow(write, arrivedMs);
     write.arrivalNumber = ++this.arrivalCount;
     write.entry = this.laneOf(write).add(write);
   }
@@ -142,7 +153,8 @@ export class WriteScheduler<Item> {
     this.remove(write);
     write.isInFlight = true;
     this.addInFlight(write, write.cost);
-    this.lastStarted = write;
+    // A write that the leader lets pass says nothing about the time that the others take.
+    if (!write.isQuiet) this.lastStarted = write;
   }
 
   /**
@@ -203,18 +215,28 @@ export class WriteScheduler<Item> {
   private nextLane(): Lane<ScheduledWrite<Item>> | undefined {
     if (this.renewalLane.cost > 0 && this.renewalCostInFlight < leaseShareCost) return this.renewalLane;
     if (this.leaseLane.cost > 0 && this.leaseCostInFlight < leaseShareCost) return this.leaseLane;
+    if (this.quietLane.cost > 0) return this.quietLane;
     if (this.windowCost >= this.window.limit) return undefined;
     if (this.ordinaryLane.cost > 0) return this.ordinaryLane;
     return this.renewalLane.cost > 0 ? this.renewalLane : this.leaseLane;
   }
 
-  private laneOf({ isLease, isUrgentRenewal }: ScheduledWrite<Item>): Lane<ScheduledWrite<Item>> {
-    if (!isLease) return this.ordinaryLane;
+  private passesWindow(write: ScheduledWrite<Item>, nowMs: Millis): boolean {
+    const { caller, cost, isLease } = write;
+    const isWindowFull = this.windowCost + this.ordinaryLane.cost >= this.window.limit;
+    if (!isWindowFull || isLease || caller === undefined || !this.quietCallers.record(caller, cost, nowMs))
+      return false;
+    return this.quietCostInFlight + this.quietLane.cost + cost <= quietShareCost && !this.hasOrdinaryWriteOf(write);
+  }
+
+  private laneOf({ isLease, isUrgentRenewal, isQuiet }: ScheduledWrite<Item>): Lane<ScheduledWrite<Item>> {
+    if (!isLease) return isQuiet ? this.quietLane : this.ordinaryLane;
     return isUrgentRenewal ? this.renewalLane : this.leaseLane;
   }
 
-  private addInFlight({ isLease, isUrgentRenewal }: ScheduledWrite<Item>, cost: number): void {
-    if (!isLease) this.ordinaryCostInFlight += cost;
+  private addInFlight({ isLease, isUrgentRenewal, isQuiet }: ScheduledWrite<Item>, cost: number): void {
+    if (isQuiet) this.quietCostInFlight += cost;
+    else if (!isLease) this.ordinaryCostInFlight += cost;
     else if (isUrgentRenewal) this.renewalCostInFlight += cost;
     else this.leaseCostInFlight += cost;
   }

@@ -47,7 +47,7 @@ export class RequestQueues {
     if (!request.isWrite || request.session !== undefined) return this.queueFor(request).add(request);
     // A write that has lost its stamp is still in the window.
     this.writes.remove(request.scheduled);
-    this.writes.add(request.scheduled);
+    this.writes.add(request.scheduled, request.submittedAtMs);
   }
 
   /** Removes a request that is about to complete. */

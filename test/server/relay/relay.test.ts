@@ -193,20 +193,21 @@ test('a member may relay only requests', () => {
     expect(() => leader.receive('f', { ...batch, message })).toThrow(expect.objectContaining({ code: 'PROTOCOL' }));
 });
 
-test("a backlog stays in the relay, where renewals and another caller's write overtake it", () => {
+test("a backlog stays in the relay, where renewals and quiet callers pass it, and other callers take turns", () => {
   const pair = new Pair();
   const bulk = pair.caller();
   for (let id = 1; id <= 10; id++) pair.send(write(id, 1_048_576), bulk);
   const renewal = encodeCommand(command({ kind: 'keepLeases', leaseIds: [1] }, 2));
   pair.send({ kind: 'write', requestId: 11, timeoutMs: 1_000, command: renewal }, bulk);
-  pair.send(write(12, 7));
+  pair.send(write(12, 70_000));
+  pair.send(write(13, 7));
   const sizes = () => pair.served.map(({ frame }) => frame.kind === 'write' && frame.command.length);
-  expect(sizes()).toEqual([1_048_576, renewal.length]);
+  expect(sizes()).toEqual([1_048_576, renewal.length, 7]);
   pair.respond(0, 1);
-  expect(pair.served[2]?.frame).toMatchObject({ command: { length: 7 }, timeoutMs: 994 });
+  expect(pair.served[3]?.frame).toMatchObject({ command: { length: 70_000 }, timeoutMs: 989 });
   pair.follower.onLinkLost('l');
   const unknown = pair.responses.filter((response) => response.kind === 'error' && response.outcome === 'unknown');
-  expect([unknown.length, pair.responses.length]).toEqual([pair.served.length - 1, 12]);
+  expect([unknown.length, pair.responses.length]).toEqual([pair.served.length - 1, 13]);
 });
 
 test('the cluster time arrives over a link that takes seconds', () => {

@@ -2,6 +2,7 @@
 // The writes stay in the write scheduler meanwhile, so renewals pass them and callers take turns.
 
 import type { Millis, NodeEnv, NodeId, TimerHandle } from '../../../base/env.js';
+import { QuietCallers } from '../../../base/scheduling/quiet-callers.js';
 import { Throttle } from '../../../base/scheduling/throttle.js';
 import { versionOverheadBytes } from '../../../kv/write-txn.js';
 import { quorumValue } from '../../../raft/quorum.js';
@@ -23,8 +24,6 @@ export type HoldCause = 'gc' | 'apply';
 
 /** Shorter waits would only make the entries smaller. */
 const waitMsMin: Millis = 4;
-/** A caller is quiet while it writes less than this, measured over a second. */
-const quietBytesPerSecond = 16_384;
 /** Quiet callers together may use this share of the limit without waiting. */
 const quietShare = 0.5;
 const eventIntervalMs: Millis = 600_000;
@@ -35,8 +34,7 @@ export class WriteGate {
   private readonly context: WriteGateContext;
   private readonly throttles: Readonly<Record<HoldCause, Throttle>> = { gc: new Throttle(), apply: new Throttle() };
   private readonly quietThrottle = new Throttle();
-  /** For each caller, the time until which its writes have used up the rate of a quiet caller. */
-  private readonly busyUntilMsByCaller = new WeakMap<object, Millis>();
+  private readonly quietCallers = new QuietCallers();
   private readonly reportByPeer = new Map<NodeId, WriteLimitFrame & { readonly atMs: Millis }>();
   private hold: { readonly cause: HoldCause; readonly sinceMs: Millis; readonly timer: TimerHandle } | undefined;
   private lastEventMs: Millis = -Infinity;
@@ -91,10 +89,8 @@ export class WriteGate {
   admitQuiet(caller: object, sizeBytes: number, cost: number, mayPass: boolean): boolean {
     const nowMs = this.context.env.clock.nowMs();
     const bytes = estimateVersionBytes(sizeBytes, cost);
-    const startMs = Math.max(nowMs, this.busyUntilMsByCaller.get(caller) ?? 0);
-    const busyUntilMs = Math.min(startMs + (1_000 * bytes) / quietBytesPerSecond, nowMs + 2_000);
-    this.busyUntilMsByCaller.set(caller, busyUntilMs);
-    if (!mayPass || busyUntilMs > nowMs + 1_000 || this.quietThrottle.waitMs(nowMs) > 0) return false;
+    if (!this.quietCallers.record(caller, bytes, nowMs) || !mayPass || this.quietThrottle.waitMs(nowMs) > 0)
+      return false;
     this.quietThrottle.charge(bytes);
     this.charge(sizeBytes, cost);
     return true;
