@@ -19,6 +19,7 @@ import { leaderCommandRules, operationRules } from './operations/index.js';
 import type { Prefetch } from './operations/prefetch.js';
 import type { OperationRule, OperationState } from './operations/rule.js';
 import type { ApplyContext } from './apply-context.js';
+import type { Tables } from './tables/index.js';
 import { findReservePercent, withReserve } from './tables/session-reserve.js';
 import { isValidHeader, type Session, type SessionCheckResult } from './tables/sessions.js';
 
@@ -86,7 +87,7 @@ export class Executor {
       ? sessions.checkCommand(header, context.clusterTimeMs, rule.endsSession, context.principal, reservePercent)
       : 'STALE';
     if (verdict === 'execute' && state.tables.access.state.isEnabled)
-      verdict = this.checkAccess(command, reservePercent);
+      verdict = checkAuthorization(state.tables, command, reservePercent);
     let isHeld = true;
     if (verdict === 'execute') {
       if (!this.isEnabledAtFormatLevel(context, findNewestFeature(command, state.formatSupport.commandLevels)))
@@ -156,22 +157,6 @@ export class Executor {
     return { epochIndex: context.index, epochPosition: context.results.length };
   }
 
-  /**
-   * The leader has authorized the command, and that authorization holds unless a right has been taken away
-   * since. A command without an `authorization` was admitted before access control was enabled. In both cases
-   * the rejection is not cached, so the leader can authorize the command again.
-   */
-  private checkAccess(
-    { authorization, principal, session }: ClientCommand,
-    reservePercent: number,
-  ): SessionCheckResult {
-    const { access, sessions } = this.state.tables;
-    if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
-    if (!sessions.opensSession(session)) return 'execute';
-    const sessionsMax = withReserve(access.userLimit(principal, 'sessions'), reservePercent);
-    return sessions.countForOwner(principal) < sessionsMax ? 'execute' : 'SESSION_LIMIT';
-  }
-
   /** Whether the lock that guards the command still has the same holder. */
   private isGuardSatisfied({ guard }: ClientCommand): boolean {
     if (guard === undefined) return true;
@@ -189,6 +174,23 @@ export class Executor {
     context.rangeToFetch = needed === 'nextTick' ? undefined : needed;
     return needed === undefined;
   }
+}
+
+/**
+ * The leader has authorized the command, and that authorization holds unless a right has been taken away
+ * since. A command without an `authorization` was admitted before access control was enabled. In both cases
+ * the rejection is not cached, so the leader can authorize the command again. `openingCount` more sessions count as open.
+ */
+export function checkAuthorization(
+  { access, sessions }: Tables,
+  { authorization, principal, session }: ClientCommand,
+  reservePercent: number,
+  openingCount = 0,
+): SessionCheckResult {
+  if (authorization?.accessRevision !== access.state.accessRevision) return 'UNAVAILABLE';
+  if (!sessions.opensSession(session)) return 'execute';
+  const sessionsMax = withReserve(access.userLimit(principal, 'sessions'), reservePercent);
+  return sessions.countForOwner(principal) + openingCount < sessionsMax ? 'execute' : 'SESSION_LIMIT';
 }
 
 function endPrefetch(context: ApplyContext, load: Prefetch): void {

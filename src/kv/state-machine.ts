@@ -27,6 +27,7 @@ import { initializeAccess } from './operations/access/initialize.js';
 import { latestMetaIfLive } from './operations/keys/condition.js';
 import { mayRenew } from './operations/lease-access.js';
 import { commandLookups, writeLookups } from './operations/lookups.js';
+import { measureRange, type TouchedRange } from './operations/write-size.js';
 import type { Lookup, SlowRead } from './point-reader.js';
 import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
@@ -59,6 +60,7 @@ import {
   type Version,
 } from './records/schema.js';
 import { GarbageCollector } from './gc.js';
+import { RenewalForecast } from './renewal-forecast.js';
 import { mayFollowRevisionGap } from './revision-gaps.js';
 import { createApplyContext, provideRecords, type EntryToApply, type ApplyContext } from './apply-context.js';
 import { formatHashHex, StateHashHistory } from './state-hash.js';
@@ -307,6 +309,16 @@ export class StateMachine {
     return this.tables.leases.get(id)?.ttlMs;
   }
 
+  /** The number of keys on the lease; 0 if there is none. */
+  countLeaseKeys(id: LeaseId): number {
+    return this.tables.leases.get(id)?.keys.size ?? 0;
+  }
+
+  /** Counts the keys of a write's range, including the effects of a partly applied entry. */
+  measureRange(range: TouchedRange, done: (keyCount: number) => void): void {
+    measureRange(this.memtables, this.store, range, done);
+  }
+
   /** The user that the lease counts against; `undefined` if there is no such lease. */
   findLeaseUser(id: LeaseId): string | undefined {
     const lease = this.tables.leases.get(id);
@@ -345,6 +357,17 @@ export class StateMachine {
 
   tokenUsage(wallMs: number): TableUsage {
     return this.tables.access.tokenUsage(this.formatSupport.commandLevels.fleetLogins <= this.formatLevel, wallMs);
+  }
+
+  /** The results of the commands that a partly applied entry has executed so far. */
+  get partialResults(): readonly CommandResult[] {
+    return this.context?.results ?? [];
+  }
+
+  /** Begins a forecast at the first command that has no result yet. */
+  forecastRenewals(): RenewalForecast {
+    const formatLevel = this.context?.formatLevel ?? this.formatLevel;
+    return new RenewalForecast(this.tables, this.formatSupport.commandLevels, formatLevel);
   }
 
   /** Whether a renewal by the principal would be applied now. */

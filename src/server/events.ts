@@ -200,6 +200,8 @@ type LeadershipEvent =
   | { readonly kind: 'handsOverForRoom' }
   /** The leader has proposed to shorten the time left of keys with a TTL by an outage that a majority measured. */
   | { readonly kind: 'outageCounted'; readonly outageMs: Millis }
+  /** The leader has responded to a committed renewal while earlier entries were still being applied. */
+  | { readonly kind: 'renewedBeforeApply' }
   /** There has been no leader for longer than an election takes. `reasons` is this node's diagnosis. */
   | { readonly kind: 'noLeader'; readonly forMs: Millis; readonly reasons: string };
 

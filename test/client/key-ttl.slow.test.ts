@@ -245,7 +245,7 @@ test('the owner of a TTL lease needs rights to its keys to list or delete them',
   };
   expect(await codesWith({ prefix: 'public/' })).toEqual(['DENIED', 'DENIED']);
   expect(await codesWith({ prefix: 'c/' })).toEqual(['OK', 'DENIED']);
-  expect(await codesWith({ prefix: 'c/', write: true })).toEqual(['OK', 'OK']);
+  expect(await codesWith({ prefix: 'c/', write: true })).toEqual(['OK', 'INVALID_ARGUMENT']);
 });
 
 test.each([{ leasesMax: 4 }, { leaseTableBytesMax: 1_500 }])(

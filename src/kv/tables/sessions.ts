@@ -90,6 +90,8 @@ const sessionFlags = { closed: 1, owned: 2, slotted: 4 } as const;
 const storedSlotBytes = 16;
 /** The size of one result in a session record, without a transaction path. */
 const storedResultBytes = 15;
+/** A transaction's path has a u8 length. */
+const storedPathBytesMax = 256;
 /** Set in the code byte if a u8 length and a transaction path follow. */
 const hasPathFlag = 0x80;
 /** These numbers are stored in session records and must never change. */
@@ -155,6 +157,16 @@ export class SessionTable implements ReplicatedTable {
   /** Whether executing a command with this header opens a session. */
   opensSession(header: SessionHeader): boolean {
     return header.sequence === 1 && this.find(header) === undefined;
+  }
+
+  /** Whether no limit of the table can reject this command after `commandCount` others, of which `openingCount` open sessions. */
+  hasCapacityAfter(header: SessionHeader, commandCount: number, openingCount: number): boolean {
+    const resultBytes = (commandCount + 1) * (cachedResultBytes + storedPathBytesMax);
+    const openingBytes = (openingCount + 1) * (sessionOverheadBytes + 1 + kvLimits.principalBytesMax);
+    return (
+      this.memoryBytes + resultBytes + openingBytes <= kvLimits.sessionTableBytesMax &&
+      (!this.opensSession(header) || this.openCount + openingCount < kvLimits.sessionsMax)
+    );
   }
 
   /** Whether the result of the command with this header is cached. */
@@ -317,7 +329,7 @@ export class SessionTable implements ReplicatedTable {
    * Finds the session that the header names. If the header's slot is held by a session with another epoch or
    * id, nothing is found, so the sender does not even get a `DENIED` that would reveal that session.
    */
-  private find(header: SessionHeader): Session | undefined {
+  find(header: SessionHeader): Session | undefined {
     if (!usesSlot(header)) return this.sessions.get(header.sessionId);
     const holder = this.slots.findHolder(header.slot);
     return holder?.slotClaim !== undefined && isSameClaim(holder.slotClaim, header) ? holder : undefined;

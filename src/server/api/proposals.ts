@@ -11,6 +11,7 @@ import type { LogIndex, Term } from '../../raft/types.js';
 import type { CommandResult, EntryTimes } from '../../kv/commands.js';
 import { isLeaseOperation, mayShed, writeCost } from '../../wire/commands/cost.js';
 import { loggedBytes, packEntries, withPrincipal, type EntryBatch, type PendingWrite } from './entry-batches.js';
+import type { KeyWindow, SizedWrite } from './key-window.js';
 import type { WriteWaits } from './write-waits.js';
 
 export type { PendingWrite };
@@ -38,6 +39,8 @@ export interface ProposalsOptions {
   readonly principalFormatLevel: number;
   readonly clock: Pick<Clock, 'nowMs'>;
   readonly waits: WriteWaits;
+  /** Holds back ranges and revocations while those in flight touch many keys. */
+  readonly keyWindow?: KeyWindow;
   /** Holds back ordinary writes while background work is behind. Without it, only the window limits them. */
   readonly gate?: {
     readonly isLimited: boolean;
@@ -74,6 +77,11 @@ export class Proposals {
   /** Totals over all queued and in-flight writes, checked against the limits. */
   private commandBytes = 0;
   private growthBytes = 0;
+  private readonly sizeByWrite = new Map<ScheduledWrite<PendingWrite>, SizedWrite>();
+  /** The renewals that got their response before they were applied, with the number of leases that it reported as renewed. */
+  private readonly promisedCountByWrite = new Map<ScheduledWrite<PendingWrite>, number>();
+  /** The last entry with a renewal that this node has proposed as the current leader, or 0. */
+  lastRenewalIndex: LogIndex = 0;
 
   constructor(options: ProposalsOptions) {
     this.options = options;
@@ -112,24 +120,28 @@ export class Proposals {
       command: { operation },
     } = write;
     const cost = writeCost(operation, encodedCommand.length);
-    const goesFirst = isLeaseOperation(operation.kind) || this.passesGate(write, cost);
+    const size = this.options.keyWindow?.track(operation);
+    // In the lane of the leases, a write that waits for the key window would hold back the renewals.
+    const goesFirst = isLeaseOperation(operation.kind) || (size === undefined && this.passesGate(write, cost));
     const scheduled = new ScheduledWrite(write, caller.principal.name, caller, cost, goesFirst);
     const hasRoom = (): boolean => this.hasRoomFor(encodedCommand.length);
     if (!hasRoom() && !this.scheduler.makeRoom(scheduled, hasRoom, (excess) => this.refuse(excess, queueFullMessage))) {
+      if (size !== undefined) this.options.keyWindow?.release(size);
       this.options.refuse(write, queueFullMessage);
       return false;
     }
     this.scheduler.add(scheduled);
+    if (size !== undefined) this.sizeByWrite.set(scheduled, size);
     this.pendingWrites.set(scheduled.arrivalNumber, scheduled);
     this.commandBytes += encodedCommand.length;
     this.growthBytes += write.growthBytes ?? 0;
     return true;
   }
 
-  /** Packs the writes that the window and the gate admit into entries for `formatLevel`. The rest stays queued. */
+  /** Packs the writes that the windows and the gate admit into entries for `formatLevel`. The rest stays queued. */
   takeBatches(formatLevel: number, stamp: () => EntryTimes): ProposalBatch[] {
     const { scheduler } = this;
-    const { clock, principalFormatLevel, waits, gate } = this.options;
+    const { clock, principalFormatLevel, waits, gate, keyWindow } = this.options;
     const nowMs = clock.nowMs();
     const isOverloaded = scheduler.isOverloaded(nowMs);
     const started: ScheduledWrite<PendingWrite>[] = [];
@@ -146,8 +158,14 @@ export class Proposals {
       const write = formatLevel >= principalFormatLevel ? withPrincipal(next.item) : next.item;
       bytes += loggedBytes(write);
       if (taken.length > 0 && bytes > proposalBytesMax) break;
+      const size = this.findSize(next);
+      if (size !== undefined && keyWindow?.hasSpaceFor(size) === false) {
+        isHeldBack = size.stage === 'measured';
+        break;
+      }
       isHeldBack = !next.isLease && gate?.admit(write.encodedCommand.length, next.cost, nowMs) === false;
       if (isHeldBack) break;
+      if (size !== undefined) keyWindow?.admit(size);
       scheduler.start(next);
       started.push(next);
       taken.push(write);
@@ -165,7 +183,23 @@ export class Proposals {
 
   /** Records that the Raft core appended the batches as consecutive entries from `firstIndex`. */
   onAppended(batches: readonly ProposalBatch[], term: Term, firstIndex: LogIndex): void {
-    batches.forEach((batch, offset) => this.inFlightByIndex.set(firstIndex + offset, { term, batch }));
+    batches.forEach((batch, offset) => {
+      this.inFlightByIndex.set(firstIndex + offset, { term, batch });
+      const hasRenewal = batch.writes.some(({ command }) => command.operation.kind === 'keepLeases');
+      if (hasRenewal) this.lastRenewalIndex = firstIndex + offset;
+    });
+  }
+
+  /**
+   * Returns a renewal to which the caller will respond that it renews `count` leases, or `undefined` if it has its response.
+   * It leaves the window, so that further renewals can follow, but counts against the limits until it is applied.
+   */
+  takeForEarlyResponse(batch: ProposalBatch, position: number, count: number): PendingWrite | undefined {
+    const scheduled = batch.scheduled[position];
+    if (scheduled === undefined || this.promisedCountByWrite.has(scheduled)) return undefined;
+    this.promisedCountByWrite.set(scheduled, count);
+    this.scheduler.remove(scheduled);
+    return scheduled.item;
   }
 
   /** The entries through `index` are committed, and wait to be applied. */
@@ -186,13 +220,13 @@ export class Proposals {
 
   /**
    * Passes each write of an applied entry its result. The result is `undefined` if another leader's entry
-   * replaced it.
+   * replaced it. `hasResponse` is true for a renewal that got its response early.
    */
   onEntryApplied(
     index: LogIndex,
     term: Term,
     results: readonly CommandResult[],
-    respond: (write: PendingWrite, result: CommandResult | undefined) => void,
+    respond: (write: PendingWrite, result: CommandResult | undefined, hasResponse: boolean) => void,
   ): void {
     const found = this.inFlightByIndex.get(index);
     if (found === undefined) return;
@@ -202,7 +236,9 @@ export class Proposals {
       this.release(scheduled);
     }
     found.batch.writes.forEach((write, position) => {
-      respond(write, found.term === term ? results[position] : undefined);
+      const result = found.term === term ? results[position] : undefined;
+      const scheduled = found.batch.scheduled[position];
+      respond(write, result, this.promisedCountByWrite.size > 0 && this.verifyPromise(scheduled, result, index));
     });
   }
 
@@ -217,11 +253,28 @@ export class Proposals {
   /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
   dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
     this.inFlightByIndex.clear();
+    this.lastRenewalIndex = 0;
     for (const scheduled of this.pendingWrites.values()) {
       const { item, isInFlight } = scheduled;
       this.release(scheduled);
-      respond(item, isInFlight);
+      if (!this.promisedCountByWrite.delete(scheduled)) respond(item, isInFlight);
     }
+  }
+
+  /** Returns whether the write got its response early. */
+  private verifyPromise(
+    scheduled: ScheduledWrite<PendingWrite> | undefined,
+    result: CommandResult | undefined,
+    index: LogIndex,
+  ): boolean {
+    const count = scheduled && this.promisedCountByWrite.get(scheduled);
+    if (scheduled === undefined || count === undefined) return false;
+    assert(
+      result?.code === 'OK' && result.count === count,
+      () =>
+        `a renewal in entry ${index} was reported to renew ${count} leases, but its result is ${result?.code} for ${result?.count}`,
+    );
+    return this.promisedCountByWrite.delete(scheduled);
   }
 
   /** A quiet caller's write takes the lane of the leases, unless it would overtake an earlier write of that caller. */
@@ -230,6 +283,10 @@ export class Proposals {
     if (gate?.isLimited !== true) return false;
     const isFirst = !this.scheduler.hasOrdinaryWriteOf({ user: caller.principal.name, caller, cost });
     return gate.admitQuiet(caller, encodedCommand.length, cost, isFirst);
+  }
+
+  private findSize(scheduled: ScheduledWrite<PendingWrite>): SizedWrite | undefined {
+    return this.sizeByWrite.size === 0 ? undefined : this.sizeByWrite.get(scheduled);
   }
 
   private hasRoomFor(bytes: number): boolean {
@@ -251,6 +308,8 @@ export class Proposals {
   private release(scheduled: ScheduledWrite<PendingWrite>): void {
     assert(this.pendingWrites.delete(scheduled.arrivalNumber), 'a pending write was released twice');
     this.scheduler.remove(scheduled);
+    const size = this.findSize(scheduled);
+    if (size !== undefined && this.sizeByWrite.delete(scheduled)) this.options.keyWindow?.release(size);
     this.commandBytes -= scheduled.item.encodedCommand.length;
     this.growthBytes -= scheduled.item.growthBytes ?? 0;
     assert(this.pendingWrites.size > 0 || this.commandBytes === 0, 'bytes are counted although no write is pending');

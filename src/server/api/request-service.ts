@@ -9,7 +9,9 @@ import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import { entryLimits } from '../../wire/limits.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { isStorageFailure, type Caller } from './caller.js';
+import { EarlyRenewals } from './early-renewals.js';
 import { FormatUpgrade } from './format-upgrade.js';
+import { KeyWindow } from './key-window.js';
 import { checkCommandLevel, checkPrincipalLevel } from './level-check.js';
 import { Proposals } from './proposals.js';
 import { Reads } from './reads.js';
@@ -41,6 +43,7 @@ export class RequestService {
   private readonly replica: ReplicaHandle;
   private readonly statusRequests: StatusRequests;
   private readonly formatUpgrade: FormatUpgrade;
+  private readonly earlyRenewals: EarlyRenewals;
   private readonly writeWaits: WriteWaits;
   private readonly slowRequests: SlowRequests | undefined;
 
@@ -63,10 +66,12 @@ export class RequestService {
       principalFormatLevel: formatSupport.commandLevels.principal,
       clock,
       waits: this.writeWaits,
+      keyWindow: createKeyWindow(context),
       gate: replica.writeGate,
       refuse: (write, message) => this.requests.failRejected(write, { code: 'OVERLOADED', message, outcome: 'none' }),
-      onCommitted: (index) => this.slowRequests?.onCommitted(index),
+      onCommitted: (index) => this.onCommitted(index),
     });
+    this.earlyRenewals = new EarlyRenewals(context, this.proposals, () => this.reads.leaseState.clusterTimeMs);
     this.reads = new Reads({
       access,
       stateMachine,
@@ -118,6 +123,7 @@ export class RequestService {
     const nowMs = this.replica.context.env.clock.nowMs();
     this.requests.writeFailures.countStalled(nowMs, this.proposals);
     this.restoreQuorum.releaseResponses();
+    this.earlyRenewals.checkBacklog();
   }
 
   /**
@@ -125,6 +131,7 @@ export class RequestService {
    * reads.
    */
   flush(): void {
+    if (!this.restoreQuorum.holdsResponses) this.earlyRenewals.flush();
     // Group commit: writes that arrive while the log syncs become the next entry, which costs one sync, one
     // message per peer and one acknowledgement however many writes it holds. Keeping to one bounded WAL write
     // at a time also stops a busy disk from looking hung.
@@ -158,8 +165,15 @@ export class RequestService {
   }
 
   private respondToWrites(index: LogIndex, term: Term, results: readonly CommandResult[]): void {
-    this.proposals.onEntryApplied(index, term, results, (write, result) => this.requests.respondToWrite(write, result));
+    this.proposals.onEntryApplied(index, term, results, (write, result, hasResponse) =>
+      this.requests.respondToWrite(write, result, hasResponse),
+    );
     if (this.proposals.hasQueuedWrites) this.replica.context.scheduleFlush();
+  }
+
+  private onCommitted(index: LogIndex): void {
+    this.slowRequests?.onCommitted(index);
+    this.earlyRenewals.checkBacklog();
   }
 
   private propose(): void {
@@ -226,4 +240,12 @@ export class RequestService {
       return new KvorumError('UNAVAILABLE', 'the leader cannot read its store; retry');
     }
   }
+}
+
+function createKeyWindow({ stateMachine, scheduleFlush }: ReplicaHandle['context']): KeyWindow {
+  return new KeyWindow({
+    countLeaseKeys: (id) => stateMachine.countLeaseKeys(id),
+    measureRange: (range, done) => stateMachine.measureRange(range, done),
+    scheduleFlush,
+  });
 }

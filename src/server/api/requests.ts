@@ -133,7 +133,7 @@ export class Requests {
    * Responds to a write whose entry was applied, or was overwritten if `result` is `undefined`. Runs during
    * apply, so a failure to build the response must not throw.
    */
-  respondToWrite(write: PendingWrite, result: CommandResult | undefined): void {
+  respondToWrite(write: PendingWrite, result: CommandResult | undefined, hasResponse = false): void {
     if (result?.code === 'UNAVAILABLE' && !write.caller.isGone && !write.caller.isCancelled(write.requestId)) {
       // The access rules changed between this node's check and the write's position in the log, so authorize
       // the write again.
@@ -143,6 +143,7 @@ export class Requests {
       return;
     }
     if (result !== undefined) this.options.access.onWriteApplied(write.caller, write.command, result);
+    if (hasResponse) return;
     const { session } = write.command;
     if (result?.code === 'SESSION_LIMIT' && session.sequence === 1 && !usesSlot(session))
       this.options.sessionLimiter.onSessionRefused(write.caller, session.sessionId);

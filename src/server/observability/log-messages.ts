@@ -415,6 +415,7 @@ const logMessages = {
     text: ({ outageMs }) =>
       `a majority has measured an outage of ${formatDuration(outageMs)}; keys with a TTL count it`,
   },
+  renewedBeforeApply: { level: 'debug', text: () => 'responded to a committed renewal before applying it' },
   // Members.
   membersChanged: {
     level: 'info',

@@ -3,6 +3,7 @@
 // separate random streams, so other plans are unaffected.
 
 import type { Prng } from '../../base/prng.js';
+import type { Fault } from './faults.js';
 import type { LeaseholderPlan, Plan, PlannedOperation, WatcherPlan } from './plan.js';
 
 const watchersProbability = 0.2;
@@ -77,6 +78,7 @@ const leaseholdersProbability = 0.2;
  * write.
  */
 const stallingHolderProbability = 0.2;
+const slowApplyProbability = 0.3;
 
 /** Adds leaseholders to some plans. */
 export function withLeaseholders(random: Prng, plan: Plan): Plan {
@@ -97,6 +99,23 @@ export function withLeaseholders(random: Prng, plan: Plan): Plan {
     };
   });
   const [first, ...others] = leaseholders;
-  if (first === undefined || !random.chance(stallingHolderProbability)) return { ...plan, leaseholders };
-  return { ...plan, leaseholders: [{ ...first, endsBy: 'stalling' }, ...others] };
+  const stalls = first !== undefined && random.chance(stallingHolderProbability);
+  const leased: Plan = { ...plan, leaseholders: stalls ? [{ ...first, endsBy: 'stalling' }, ...others] : leaseholders };
+  return random.chance(slowApplyProbability) ? withSlowApplies(random, leased, ttlMs) : leased;
+}
+
+/** For a few TTLs, every node takes long for each range that a holder deletes, so the renewals wait behind those deletes. */
+function withSlowApplies(random: Prng, plan: Plan, ttlMs: number): Plan {
+  const atMs = random.integer(0, Math.floor(plan.safetyMs / 2));
+  const slowness = {
+    atMs,
+    untilMs: Math.min(plan.safetyMs, atMs + 3 * ttlMs),
+    rangeReadMs: random.pick([50, 150, 400]),
+  };
+  const faults = plan.machines.map((_, node): Fault => ({ kind: 'slowApply', node, ...slowness }));
+  return {
+    ...plan,
+    leaseholders: (plan.leaseholders ?? []).map((holder) => ({ ...holder, deletesRanges: true })),
+    faults: [...plan.faults, ...faults].sort((a, b) => a.atMs - b.atMs),
+  };
 }

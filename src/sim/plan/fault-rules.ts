@@ -198,6 +198,11 @@ export const faultRules = {
     fields: { ...nodeIntervalFields, writeMsPerKiB: validateNonNegative, deleteMsPerKiB: validateNonNegative },
     ...intervalRule,
   },
+  slowApply: {
+    description: 'a store reads ranges slowly, which delays the commands with ranges',
+    fields: { ...nodeIntervalFields, rangeReadMs: validateNonNegative },
+    ...intervalRule,
+  },
   diskSpikes: {
     description: 'a disk has latency spikes',
     fields: { ...nodeIntervalFields, chance: validateFraction, spikeMs: validateNonNegative },

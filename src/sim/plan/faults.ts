@@ -151,6 +151,8 @@ export type MachineFault =
       readonly writeMsPerKiB: number;
       readonly deleteMsPerKiB: number;
     })
+  /** Each read of a range takes this much longer, so a command with a range holds back the entries after it. */
+  | (NodeFault & { readonly kind: 'slowApply'; readonly untilMs: number; readonly rangeReadMs: number })
   /** With probability `chance`, an operation takes `spikeMs` longer. */
   | (NodeFault & {
       readonly kind: 'diskSpikes';

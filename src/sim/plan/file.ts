@@ -119,6 +119,7 @@ const leaseholderFields: FieldValidators<LeaseholderPlan> = {
   ttlMs: numberRangeValidator(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax),
   holdsMs: validateNonNegative,
   endsBy: oneOfValidator<LeaseholderPlan['endsBy']>({ revoking: 1, forgetting: 1, stalling: 1 }),
+  deletesRanges: optionalValidator(validateBoolean),
 };
 
 const operationFields: FieldValidators<PlannedOperation> = {

@@ -152,6 +152,8 @@ export interface LeaseholderPlan {
    * writing.
    */
   readonly endsBy: 'revoking' | 'forgetting' | 'stalling';
+  /** While it holds the lock, it also deletes an empty range with each write. */
+  readonly deletesRanges?: boolean;
 }
 
 /**

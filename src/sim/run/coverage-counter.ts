@@ -32,6 +32,7 @@ const coveragePointByEvent: {
   writesHeldBack: ({ cause }) => (cause === 'gc' ? 'writes held for deletions' : 'writes held for followers'),
   applyBacklogFull: 'follower refused entries',
   outageCounted: 'outage counted',
+  renewedBeforeApply: 'renewed before it was applied',
   watchFellBehind: 'watch fell behind',
   historyTold: ({ watches }) => (watches > 1 ? 'history told to several watches' : undefined),
 };

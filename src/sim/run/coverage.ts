@@ -275,8 +275,12 @@ const coverageGroups = {
       seedShareMin: commonSeedShareMin,
       description: 'a fenced write was rejected because its lock was lost',
     },
+    'renewed before it was applied': {
+      seedShareMin: commonSeedShareMin,
+      description: 'the leader responded to a committed renewal that waited behind other entries',
+    },
     'outage counted': {
-      seedShareMin: 0,
+      seedShareMin: rareSeedShareMin,
       description: 'TTL leases were aged by an outage that a majority had measured',
     },
     'late write without a guard': {

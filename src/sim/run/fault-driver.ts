@@ -70,7 +70,15 @@ export interface FaultDriverWorld extends OperatorWorld {
 type HandlersByFaultKind = { readonly [K in Fault['kind']]: (fault: FaultByKind<K>) => void };
 
 type DiskFaultKind =
-  'slowDisk' | 'slowStore' | 'diskSpikes' | 'stuckDisk' | 'hungLog' | 'hungStore' | 'failDisk' | 'fullDisk';
+  | 'slowDisk'
+  | 'slowStore'
+  | 'slowApply'
+  | 'diskSpikes'
+  | 'stuckDisk'
+  | 'hungLog'
+  | 'hungStore'
+  | 'failDisk'
+  | 'fullDisk';
 type ProcessFaultKind = Exclude<MachineFault['kind'], DiskFaultKind>;
 
 export class FaultDriver {
@@ -242,6 +250,10 @@ export class FaultDriver {
       slowStore: this.withTargetMachine(({ stores }, { untilMs, writeMsPerKiB, deleteMsPerKiB }) => {
         stores.historyCosts = { writeMsPerKiB, deleteMsPerKiB };
         this.scheduleUnlessHealed(untilMs, () => (stores.historyCosts = undefined));
+      }),
+      slowApply: this.withTargetMachine(({ stores }, { untilMs, rangeReadMs }) => {
+        stores.rangeReadMs = rangeReadMs;
+        this.scheduleUnlessHealed(untilMs, () => (stores.rangeReadMs = 0));
       }),
       diskSpikes: this.withTargetMachine((machine, { untilMs, chance, spikeMs }) => {
         machine.disk.latencySpikes = { chance, spikeUs: spikeMs * 1000 };

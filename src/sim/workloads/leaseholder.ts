@@ -36,6 +36,9 @@ export interface LeaseholderContext {
   countCoverage(mark: CoveragePointName): void;
 }
 
+/** It changes nothing, but must read the store. */
+const emptyRangeDelete = { kind: 'deleteRange', start: 'held/x', end: 'held/y' } as const;
+
 const requestTimeoutMs = 2_000;
 const writeIntervalMs = 100;
 const retryMs = 150;
@@ -141,6 +144,7 @@ export class Leaseholder {
     if (this.currentTenure !== holding || this.lease?.isAlive !== true) return;
     if (this.isHealed) return this.release(false);
     this.writeFenced(holding.fencingToken);
+    if (this.plan.deletesRanges === true) this.write({ operation: emptyRangeDelete }, () => undefined);
     this.runAfter(writeIntervalMs, () => this.writeWhileHeld(holding));
   }
 

@@ -92,7 +92,7 @@ test('a write whose entry another leader overwrote fails, whatever the result of
   expect(proposals.findBatch(7, 4)).toBeUndefined();
   const responses: unknown[] = [];
   proposals.onEntryApplied(7, 4, [{ code: 'OK', revision: 1, count: 0 }], (...response) => responses.push(response));
-  expect(responses).toEqual([[write, undefined]]);
+  expect(responses).toEqual([[write, undefined, false]]);
 });
 
 test('when leadership ends, only writes already in the log have an unknown outcome', () => {

@@ -64,7 +64,7 @@ const stepsPerTickMax = 1_000;
 /** The most writes per event-loop tick. Each write takes a few microseconds. */
 export const writesPerTickMax = 300;
 /** A compare first reads one key more than this. The number affects results, so it is part of the format. */
-const shortCompareKeysMax = 128;
+export const shortCompareKeysMax = 128;
 
 export class TransactionPlan implements Prefetch {
   /**

@@ -83,6 +83,7 @@ export class VirtualStore {
   stuckUntilUs = 0;
   /** Fault: the extra time that a batch takes for history. */
   historyCosts: () => HistoryCosts | undefined = () => undefined;
+  rangeReadMs: () => number = () => 0;
   /** Called before each batch, so that the simulator can crash a process just before one. */
   beforeSideEffect: () => void = () => undefined;
   /** Called with each record of history that a batch removes. */
@@ -117,7 +118,9 @@ export class VirtualStore {
         this.readWithSnapshots(process, used, () => {
           const records = isOpen ? this.range(range) : [];
           const error = isOpen ? undefined : closedError();
-          return () => done(error, records);
+          const deliver = (): void => done(error, records);
+          const delayUs = 1_000 * this.rangeReadMs();
+          return delayUs === 0 ? deliver : () => void this.scheduler.schedule(delayUs, 'store', process, deliver);
         });
       },
       fetchMany: (keys, done) => {

@@ -34,6 +34,8 @@ export class VirtualStores {
   private isBatchFailurePending = false;
   /** Fault: the extra time that a batch takes for history. */
   historyCosts: HistoryCosts | undefined;
+  /** Fault: the result of each read of a range arrives this much later. */
+  rangeReadMs = 0;
   /** Called before each mutating operation, so that the simulator can crash a process just before one. */
   beforeSideEffect: () => void = () => undefined;
 
@@ -164,6 +166,7 @@ export class VirtualStores {
     const store = new VirtualStore(this.scheduler, this.seed, stream, this.times);
     store.slowdownFactor = this.currentSlowdownFactor;
     store.historyCosts = () => this.historyCosts;
+    store.rangeReadMs = () => this.rangeReadMs;
     store.beforeSideEffect = () => this.beforeSideEffect();
     store.onHistoryRemoved = (record) => {
       this.removedRecords.set(record.key, { ...record, atUs: this.scheduler.nowUs });

@@ -36,6 +36,7 @@ export function clearDiskFaults(disk: VirtualDisk, stores: VirtualStores): void 
   disk.slowdownFactor = 1;
   stores.slowdownFactor = 1;
   stores.historyCosts = undefined;
+  stores.rangeReadMs = 0;
   disk.stuckUntilUs = 0;
   stores.stuckUntilUs = 0;
   disk.capacityBytes = Number.POSITIVE_INFINITY;
