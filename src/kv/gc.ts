@@ -73,8 +73,6 @@ export class GarbageCollector {
   /** The next batch of that slice, ready to be written. */
   private pendingDeletions: DeletionBatch | undefined;
   private isReadingSlice = false;
-  /** The compacted revision when the current pass began. A pass ends when no garbage is left. */
-  private passTargetRevision: Revision | undefined;
   /** Some batches of a slice are written, and others are not. No view may be captured meanwhile. */
   isMidSlice = false;
   /** The number of history records that this process has deleted. */
@@ -124,16 +122,10 @@ export class GarbageCollector {
     return this.collectedThroughRevision < this.compactedRevision();
   }
 
-  /** True from when a compaction overtakes the current pass until no garbage is left. */
-  get hasBacklog(): boolean {
-    return this.passTargetRevision !== undefined && this.compactedRevision() > this.passTargetRevision;
-  }
-
   /** Prepares the next batch, and reads a new slice if the last one is deleted. `done` gets CORRUPT or a store error. */
   readSlice(done: DoneCallback): void {
     assert(this.isCollectionDue, 'garbage collection is not due');
     this.isReadingSlice = true;
-    this.passTargetRevision ??= this.compactedRevision();
     const finish: DoneCallback = (error) => {
       this.isReadingSlice = false;
       done(error);
@@ -179,7 +171,6 @@ export class GarbageCollector {
     if (this.isMidSlice) return;
     this.slice = undefined;
     this.collectedThroughRevision = slice.throughRevision;
-    if (!this.hasGarbage) this.passTargetRevision = undefined;
   }
 
   private prepareBatch(slice: Slice, done: DoneCallback): void {

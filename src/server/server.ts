@@ -65,6 +65,7 @@ import { createClientMemoryCheck } from './resources/client-memory.js';
 import { planDescriptors, type DescriptorPlan } from './resources/descriptor-plan.js';
 import { readOpenFileLimit } from './resources/open-files.js';
 import { beginStandaloneCall } from './resources/storage-calls.js';
+import { fitToDataDirectory } from './space/volume.js';
 import { createLimitMonitor, listConnections } from './usage/node-limits.js';
 import { packageVersion } from './version.js';
 import { toWarnings } from './warnings.js';
@@ -342,13 +343,14 @@ interface ServingOptions {
 }
 
 async function startInDirectory(
-  options: ResolvedOptions,
+  given: ResolvedOptions,
   { address, listenerOptions, tls, jwtVerifier, mountServices }: ServingOptions,
   plan: DescriptorPlan,
   logs: NodeLogs,
 ): Promise<RunningServer> {
-  const { dataDirectory } = options;
-  const { node: config } = options.cluster;
+  const { dataDirectory } = given;
+  const config = await fitToDataDirectory(given.cluster.node, dataDirectory);
+  const options = { ...given, cluster: { ...given.cluster, node: config } };
   const { listenAddress } = listenerOptions;
   const events = new EventCounts();
   const report = createEventReporter(events, logs.log);
@@ -405,7 +407,7 @@ async function startInDirectory(
     ...statsAccessors(node),
     reload: (read) => {
       listeners.certificates?.reloadAndReport();
-      const cluster = reload({ ...options, listen: listenAddress }, node, directory.disk, read, report);
+      const cluster = reload({ ...given, listen: listenAddress }, node, directory.disk, read, report);
       if (cluster?.tls?.clients === 'required') leases.warnBeforeRestart();
     },
   };

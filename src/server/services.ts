@@ -13,7 +13,7 @@ import { Logins } from './access/logins.js';
 import { stopIfNeverEnabled } from './access/never-open.js';
 import { threadPoolHasher, type PasswordHasher } from './access/password-hashers.js';
 import type { JwtAuthenticator } from './access/tokens.js';
-import { Backups } from './backup/backups.js';
+import { Backups, type BackupStoreWriter } from './backup/backups.js';
 import type { Proposals } from './api/proposals.js';
 import { RequestService } from './api/request-service.js';
 import type { Requests } from './api/requests.js';
@@ -97,14 +97,20 @@ export class Services implements ReplicaServices {
     this.proposedEntries = this.requestService.proposals;
     this.readSpreader = new ReadSpreader(replica, readRoutes);
     this.watches = createWatchHub(replica);
-    this.backups = new Backups(replica.context, replica.readBarrier, replica.writer, clusterName);
+    const { writer, space } = replica;
+    const backupWriter: BackupStoreWriter = {
+      flushSoon: () => writer.flushSoon(),
+      openView: (tables) => writer.openView(tables),
+      delaysBackups: () => space.plan?.delaysBackups === true,
+    };
+    this.backups = new Backups(replica.context, replica.readBarrier, backupWriter, clusterName);
   }
 
   get health(): LocalHealth {
     return computeHealth(
       this.replica.context,
       this.replica.availability,
-      this.replica.freeSpace,
+      this.replica.space,
       this.requests.rejectedWriteCounts,
       this.replica.quota,
     );

@@ -150,6 +150,12 @@ export const compactionMutants: readonly Mutant[] = [
     id: 'K11',
     name: 'removal never pauses again once it has fallen behind',
     test: paceTest,
-    edits: [{ file: gc, find: 'this.passTargetRevision = undefined;', replace: 'this.passTargetRevision = 0;' }],
+    edits: [
+      {
+        file: 'server/space/core/gc-pacer.ts',
+        find: 'this.isBehind = this.isLosingGround = false;',
+        replace: 'this.isLosingGround = false;',
+      },
+    ],
   },
 ];

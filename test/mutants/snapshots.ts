@@ -54,9 +54,9 @@ export const snapshotMutants: readonly Mutant[] = [
     name: 'the log is truncated to the applied index before the store has persisted it',
     edits: [
       {
-        file: 'server/resources/log-retention.ts',
-        find: 'Math.min(index, stateMachine.durableAppliedIndex, raft.appliedIndex)',
-        replace: 'Math.min(index, raft.appliedIndex)',
+        file: 'server/space/core/log-retention.ts',
+        find: 'Math.min(index, log.durableAppliedIndex, log.appliedIndex)',
+        replace: 'Math.min(index, log.appliedIndex)',
       },
     ],
   },

@@ -102,7 +102,9 @@ export function checkDiskSpace({ nodes }: ClusterObservation): CheckResult {
     const { diskFreeBytes, dbBytes = 0, logBytes = 0, spaceShortage, quota, metrics } = node;
     if (diskFreeBytes === undefined) return undefined;
     const measurement = `${formatBytes(diskFreeBytes)} free`;
-    const advice = 'Free space on the volume or enlarge it. To shrink the store, delete keys and run kvorum compact.';
+    // A node takes writes again once it has a quarter more space than at the threshold, which such a store cannot give.
+    const shrink = dbBytes < diskFreeBytes / 4 ? '' : ' To shrink the store, delete keys and run kvorum compact.';
+    const advice = `Free space on the volume or enlarge it.${shrink}`;
     const availableBytes = diskFreeBytes + dbBytes + logBytes;
     const requiredBytes = metrics?.value('kvorum_disk_required_bytes') ?? requiredDiskBytes(estimateDataBytes(dbBytes));
     const isTooSmall = availableBytes < requiredBytes;

@@ -214,7 +214,9 @@ class BackupDownload implements Backup {
     if (isNodeError && nodeId !== undefined) this.#unableNodes.add(nodeId);
     const hasOther = this.#engine.nodes().some((node) => !this.#unableNodes.has(node.nodeId ?? ''));
     const mayRetry = isNodeError && hasOther && this.#request.sourceNodeId === undefined;
-    if (retryActionFor(error.code, false, false) === 'fail' && !mayRetry) {
+    // The node is working off what the last backup has left, which can take longer than the timeout.
+    if (error.code === 'NO_SPACE') this.#resetIdleTimeout();
+    else if (retryActionFor(error.code, false, false) === 'fail' && !mayRetry) {
       this.#end(error);
       return;
     }

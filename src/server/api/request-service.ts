@@ -215,11 +215,11 @@ export class RequestService {
    * client must learn that the write took effect.
    */
   private checkSpace(command: ClientCommand, isNewest: boolean): KvorumError | undefined {
-    const { freeSpace, context } = this.replica;
-    const diskError = freeSpace.checkWrite(command);
+    const { space, context } = this.replica;
+    const diskError = space.checkWrite(command);
     const error = diskError ?? this.checkQuota(command, isNewest);
     if (error === undefined) return undefined;
-    if (context.stateMachine.hasResult(command.session) && freeSpace.hasLogSpaceForDeletes()) return undefined;
+    if (context.stateMachine.hasResult(command.session) && space.hasLogSpaceForDeletes()) return undefined;
     if (isNewest || diskError !== undefined) return error;
     // A new leader cannot enforce the quota yet: the entries still to be applied may contain this write, or
     // deletes that free space.

@@ -20,7 +20,10 @@ export interface BackupsContext extends Pick<ReplicaContext, 'nodeId' | 'bootstr
   readonly stateMachine: Pick<StateMachine, 'appliedIndex' | 'durableAppliedIndex' | 'unthinnedSinceMs'>;
 }
 
-type BackupStoreWriter = Pick<StoreWriter, 'flushSoon' | 'openView'>;
+export interface BackupStoreWriter extends Pick<StoreWriter, 'flushSoon' | 'openView'> {
+  /** Whether the garbage collector has yet to make up for an earlier backup. Default false. */
+  delaysBackups?(): boolean;
+}
 
 /** The limit on concurrent backups. Each backup suspends the removal of compacted history. */
 const concurrentBackupsMax = 2;
@@ -48,10 +51,18 @@ export class Backups implements StreamTopic {
     this.writer = writer;
   }
 
-  /**
-   * Throws `UNAVAILABLE` or `OVERLOADED` if no backup can start now, and `PROTOCOL` for a malformed request.
-   */
+  /** Throws `UNAVAILABLE`, `OVERLOADED` or `NO_SPACE` if no backup can start now, and `PROTOCOL` for a malformed request. */
   open(argument: Uint8Array, out: StreamSink): StreamSource {
+    // A client would take a silent stream for a hung node, so it retries instead.
+    if (this.writer.delaysBackups?.() === true) {
+      const message = 'this node must first delete the history that has piled up during the last backup; retry';
+      throw new KvorumError('NO_SPACE', message);
+    }
+    return this.openOrWait(argument, out);
+  }
+
+  /** Like `open`, but the backup waits for the garbage collector if it must. */
+  openOrWait(argument: Uint8Array, out: StreamSink): StreamSource {
     const { currentOnly } = decodeBackupRequest(argument);
     if (this.isHalted) throw new KvorumError('UNAVAILABLE', haltMessage);
     if (this.openBackups.size >= concurrentBackupsMax) {
@@ -151,6 +162,7 @@ class OpenBackup implements StreamSource {
   onStoreWritten(): void {
     const { durableAppliedIndex } = this.context.stateMachine;
     if (this.awaitedDurableIndex === undefined || this.awaitedDurableIndex > durableAppliedIndex) return;
+    if (this.writer.delaysBackups?.() === true) return;
     this.awaitedDurableIndex = undefined;
     this.beginReading();
   }

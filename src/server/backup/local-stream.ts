@@ -10,7 +10,7 @@ import type { Backups } from './backups.js';
  * backup fails, even if the consumer is blocked and never asks for the next chunk.
  */
 export async function* readLocalBackup(
-  backups: Pick<Backups, 'open'>,
+  backups: Pick<Backups, 'openOrWait'>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> {
   signal.throwIfAborted();
@@ -28,7 +28,7 @@ export async function* readLocalBackup(
     end: (code, message) => close(code === 'OK' ? undefined : new KvorumError(code, message)),
   };
   const abort = (): void => close(signal.reason as Error);
-  source = backups.open(encodeBackupRequest({ currentOnly: false }), out);
+  source = backups.openOrWait(encodeBackupRequest({ currentOnly: false }), out);
   signal.addEventListener('abort', abort);
   try {
     while (source !== undefined && failure === undefined) {

@@ -19,7 +19,7 @@ export interface NodeSchedulerOptions {
 
 /**
  * The free space that scheduled backups leave on the data directory's disk, in WAL segments. It is twice the
- * threshold below which a node rejects puts (server/resources/low-disk.ts).
+ * threshold below which a node rejects puts (server/space/core/disk.ts).
  */
 const reservedWalSegments = 8;
 

@@ -25,7 +25,7 @@ const walSettings = {
     min: 64 * kibibyte,
     max: gibibyte,
     unit: 'bytes',
-    description: 'size of one preallocated WAL segment',
+    description: 'size of one preallocated WAL segment; a small volume gets smaller ones',
   },
   quotaBytes: {
     default: 8 * gibibyte,

@@ -40,7 +40,7 @@ import type { NodeConfig } from '../config/node-config.js';
 import type { DivergenceKind } from '../replica/divergence.js';
 import { checkEntryFormatLevels } from '../replica/entry-checks.js';
 import type { NodeEvent, ServerEnv } from '../events.js';
-import { spareSegmentLimit } from '../resources/log-retention.js';
+import { spareSegmentLimit } from '../space/core/log-retention.js';
 
 /** The metadata of the data directory, without the store and the log. */
 export interface DataDirMetadata {

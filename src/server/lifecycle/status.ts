@@ -64,9 +64,9 @@ function collectWarnings(info: ProcessInfo, state: LifecycleState, tableWarnings
   return [
     ...(replica?.healthMonitor.warnings ?? []),
     ...(replica?.availability.warnings ?? []),
-    ...toWarnings('historyBacklog', ...(replica?.pacing.warnings ?? [])),
+    ...toWarnings('historyBacklog', ...(replica?.space.backlogWarnings ?? [])),
     ...info.warnings(),
-    ...toWarnings('historyOnLowDisk', ...(replica?.historyDropper.warnings ?? [])),
+    ...toWarnings('historyOnLowDisk', ...(replica?.space.historyWarnings ?? [])),
     ...toWarnings('tableLimit', ...tableWarnings),
   ];
 }

@@ -21,7 +21,7 @@ interface PendingProbe {
   isAppliedIndexRequested: boolean;
 }
 
-type VoterProbeHost = Pick<ReplicaHandle, 'context' | 'clusterClock' | 'freeSpace' | 'availability'>;
+type VoterProbeHost = Pick<ReplicaHandle, 'context' | 'clusterClock' | 'space' | 'availability'>;
 
 export class VoterProbe {
   private readonly replica: VoterProbeHost;
@@ -60,8 +60,8 @@ export class VoterProbe {
 
   /** Without space for the entry, or if the core rejects it, the probe uses the last entry of the log. */
   private logEmptyEntry(nowMs: Millis): void {
-    const { context, clusterClock, freeSpace } = this.replica;
-    if (!freeSpace.hasLogSpaceForDeletes()) return;
+    const { context, clusterClock, space } = this.replica;
+    if (!space.hasLogSpaceForDeletes()) return;
     this.lastEntryMs = nowMs;
     const payload = encodeEntryPayload(clusterClock.nextEntryTimes(), context.formatLevel, []);
     context.loop.step({ kind: 'propose', proposals: [{ kind: 'command', payload }] });

@@ -8,7 +8,7 @@ import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import type { SpaceShortageKind } from '../../wire/clients/warnings.js';
 import type { Availability, MemberAvailability } from '../replica/availability/availability.js';
 import type { ReplicaContext } from '../replica/context.js';
-import type { FreeSpaceGuard } from '../resources/free-space.js';
+import type { SpaceManager } from '../space/manager.js';
 import type { StoreQuota } from '../resources/store-quota.js';
 
 type HealthContext = Pick<ReplicaContext, 'raft' | 'view'>;
@@ -26,7 +26,7 @@ type RejectedWriteCounts = Readonly<Record<'NO_SPACE' | 'OVERLOADED', number>>;
 export function computeHealth(
   context: HealthContext,
   availability: Pick<Availability, 'assess' | 'missingLinks'>,
-  space: Pick<FreeSpaceGuard, 'freeBytes' | 'shortageMessage'>,
+  space: Pick<SpaceManager, 'freeBytes' | 'shortageMessage'>,
   refused: RejectedWriteCounts,
   quota: Pick<StoreQuota, 'usage' | 'shortageMessage'>,
 ): LocalHealth {

@@ -7,8 +7,7 @@ import { formatDuration } from '../../base/units.js';
 import { raftSettings } from '../../raft/config.js';
 import type { NodeEventByKind, NodeEvent, NodeEventKind } from '../events.js';
 import { describeLeasedKeys } from '../backup/restore-summary.js';
-import { explanationByDebtCause } from '../replica/pacing/pacing.js';
-import { explanationByReason, formatTime } from '../resources/history-dropper.js';
+import { explanationByDebtCause, explanationByReason, formatTime } from '../space/messages.js';
 import { removalReasons } from '../snapshots/stats.js';
 
 export interface LogMessage<E extends NodeEvent> {

@@ -1,7 +1,7 @@
 // The metrics of a node's background work: its backlogs, and the time that writes have waited for them.
 
 import type { ServerNode } from '../node.js';
-import { explanationByDebtCause } from '../replica/pacing/pacing.js';
+import { explanationByDebtCause } from '../space/messages.js';
 
 interface PacingMetricSource {
   readonly node: Pick<ServerNode, 'pacingStats'>;

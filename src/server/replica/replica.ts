@@ -22,8 +22,6 @@ import { initRaft, type InitRaftOptions } from './init-raft.js';
 import { RepairCatchUp } from './repair-gate.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext, ReplicaDependencies } from './context.js';
-import { FreeSpaceGuard } from '../resources/free-space.js';
-import { HistoryDropper } from '../resources/history-dropper.js';
 import { StoreQuota } from '../resources/store-quota.js';
 import { checkPayloads } from './entry-checks.js';
 import { stateFormatLevel } from './format-level.js';
@@ -33,10 +31,9 @@ import { rollbackError, divergedHistoryError, divergedStateError } from './diver
 import { assertIndexOrder } from './invariants.js';
 import { LeaderTransferWait } from './leader-transfer.js';
 import { LeaderLeaseGuard } from './lease-guard.js';
-import { LogRetention } from '../resources/log-retention.js';
 import { OutageCounter } from './outages/counter.js';
 import { OutageMeter } from './outages/meter.js';
-import { Pacing } from './pacing/pacing.js';
+import { SpaceManager } from '../space/manager.js';
 import { Readiness } from './readiness.js';
 import { ReadBarrier } from './read-barrier.js';
 import { firstBarrierRequestId, firstRepairRequestId } from '../../wire/peers/read-index-ids.js';
@@ -45,7 +42,6 @@ import type { ReplicaHandle, ReplicaServices } from './services.js';
 import { RollbackDetector } from './rollback-detector.js';
 import { RaftLoop, type Leadership, type RaftOutputHandler } from './loop.js';
 import { ExpiryProposer } from './expiry.js';
-import { HistoryRetention } from './history-retention.js';
 import { SnapshotSender } from '../snapshots/sender.js';
 import { StoreWriter } from './store-writer.js';
 import { VoterTimingFeed } from './voter-timing.js';
@@ -67,8 +63,7 @@ export class Replica implements RaftOutputHandler {
   readonly readiness: Readiness;
   readonly healthMonitor: HealthMonitor;
   readonly availability: Availability;
-  readonly historyDropper: HistoryDropper;
-  readonly pacing: Pacing;
+  readonly space: SpaceManager;
   private readonly context: ReplicaContext;
   private readonly loop: RaftLoop;
   private readonly applier: Applier;
@@ -81,11 +76,8 @@ export class Replica implements RaftOutputHandler {
   private readonly expiryProposer: ExpiryProposer;
   private readonly outageMeter: OutageMeter;
   readonly outages: OutageCounter;
-  private readonly historyRetention: HistoryRetention;
-  private readonly logRetention: LogRetention;
   private readonly hashComparison: HashComparison;
   private readonly repairCatchUp: RepairCatchUp | undefined;
-  private readonly freeSpace: FreeSpaceGuard;
   private readonly quota: StoreQuota;
   private readonly rollbackDetector = new RollbackDetector();
   private transferWait: LeaderTransferWait | undefined;
@@ -122,17 +114,14 @@ export class Replica implements RaftOutputHandler {
     this.outageMeter = new OutageMeter(clock);
     this.observeTimestamps(options.recoveredState.log.recentEntries);
     this.outageMeter.recover(this.raft.lastIndex, this.clusterClock.newestLoggedMs, options.wal.recoveredEntriesWallMs);
-    this.historyRetention = new HistoryRetention(context);
-    this.historyDropper = new HistoryDropper(context);
-    this.freeSpace = this.createFreeSpaceGuard();
     this.quota = new StoreQuota(context, () => this.writer.flushSoon());
     this.writer = this.createStoreWriter();
-    this.pacing = this.createPacing();
+    this.space = this.createSpaceManager();
     const firstReadId = randomUint32(env.entropy) * 65_536;
     this.healthMonitor = new HealthMonitor(context, () => this.notifyLeader());
     this.availability = new Availability(
       context,
-      () => this.freeSpace.shortageMessage !== undefined,
+      () => this.space.shortageMessage !== undefined,
       () => this.writer.flushSoon(),
     );
     this.readBarrier = new ReadBarrier(context, randomUint32(env.entropy) * 65_536);
@@ -140,11 +129,10 @@ export class Replica implements RaftOutputHandler {
     this.services = options.createServices(this.createHandle(firstReadId));
     this.applier = this.createApplier();
     this.expiryProposer = new ExpiryProposer(context, this.clusterClock, (timeMs) =>
-      this.takeRevisionToCompact(timeMs),
+      this.space.takeRevisionToCompact(timeMs),
     );
     this.outages = new OutageCounter(context, this.outageMeter, this.clusterClock, this.expiryProposer);
     this.sender = this.createSnapshotSender();
-    this.logRetention = new LogRetention(context, this.sender);
     this.hashComparison = this.createHashComparison((error) => options.markCorruption(error));
     this.repairCatchUp = options.isCatchingUp ? this.createRepairCatchUp(() => options.onCaughtUp()) : undefined;
     this.armTickTimer();
@@ -177,7 +165,7 @@ export class Replica implements RaftOutputHandler {
     // Entries from an earlier term are never appended, so they need no check.
     const mayAppend = message.kind === 'appendEntries' && message.term >= this.raft.currentTerm;
     // To the leader, the message is lost. Probes are ignored too, so that it sends no more until there is space.
-    if (mayAppend && this.pacing.refusesEntries(message.leaderCommit)) return;
+    if (mayAppend && this.space.refusesEntries(message.leaderCommit)) return;
     if (mayAppend) checkPayloads(message, this.context.formatSupport);
     if (message.kind === 'heartbeat' && this.rollbackDetector.provesRollback(message, this.raft)) {
       this.context.fail(rollbackError(message, this.raft.lastIndex));
@@ -310,7 +298,8 @@ export class Replica implements RaftOutputHandler {
     this.availability.onLeadershipChanged(isLeader);
     if (isLeader) this.clusterClock.startLeading(this.outageMeter.isIdle);
     if (isLeader) this.outages.startLeading();
-    if (isLeader) this.pacing.update();
+    // Deferred, because a plan may step the Raft core.
+    if (isLeader) this.context.env.timers.atTickEnd(() => this.space.step());
     if (before.isLeader && (!now.isLeader || now.term !== before.term)) {
       if (!now.isLeader) this.clusterClock.stopLeading();
       this.expiryProposer.onLeadershipEnded();
@@ -342,15 +331,15 @@ export class Replica implements RaftOutputHandler {
   // ---- wiring
 
   private createHandle(firstReadIndexRequestId: number): ReplicaHandle {
-    const { context, clusterClock, readBarrier, writer, freeSpace, quota } = this;
+    const { context, clusterClock, readBarrier, writer, space, quota } = this;
     return {
       context,
       availability: this.availability,
       clusterClock,
       readBarrier,
       writer,
-      writeGate: this.pacing.gate,
-      freeSpace,
+      writeGate: space.gate,
+      space,
       quota,
       firstReadIndexRequestId,
       isLogBusy: () => this.loop.isLogBusy,
@@ -360,36 +349,27 @@ export class Replica implements RaftOutputHandler {
     };
   }
 
-  private takeRevisionToCompact(timeMs: number): number | undefined {
-    return this.historyRetention.takeRevisionToCompact(timeMs) ?? this.historyDropper.takeRevisionToCompact(timeMs);
-  }
-
-  private createFreeSpaceGuard(): FreeSpaceGuard {
-    const { env, wal, config, store } = this.context;
-    return new FreeSpaceGuard(env, wal, config, store, (need) => {
-      if (!this.halted) this.historyDropper.onSpaceMeasured(need);
-    });
-  }
-
   private createStoreWriter(): StoreWriter {
     return new StoreWriter(this.context, {
       mayFreezeMemtable: () => !this.applier.isMidEntry,
       onProgress: () => {
-        this.pacing.update();
+        this.space.step();
         this.applier.resume();
         this.availability.onStoreProgress();
         this.services.onStoreWritten();
       },
       mayCollectGarbage: () => !this.sender.delaysHistoryGc,
-      isGcUrgent: () => this.pacing.isGcUrgent,
+      gcLag: () => this.space.plan?.gcLag ?? 'none',
     });
   }
 
-  private createPacing(): Pacing {
-    return new Pacing(this.context, {
+  private createSpaceManager(): SpaceManager {
+    return new SpaceManager(this.context, {
       gcObstacle: () => this.writer.gcObstacle,
-      isSendingSnapshot: () => this.sender.pinsHistory,
+      snapshots: () => this.sender,
+      findVoterWithSpace: () => this.availability.findVoterWithSpace(),
       isResponding: (voter) => this.availability.assess()(voter).isResponding,
+      transferLeadership: (to) => this.loop.step({ kind: 'transferLeadership', ...(to === undefined ? {} : { to }) }),
       resumeApplying: () => this.applier.resume(),
     });
   }
@@ -397,12 +377,11 @@ export class Replica implements RaftOutputHandler {
   private createApplier(): Applier {
     return new Applier(this.context, {
       proposedEntries: this.services.proposedEntries,
-      isStoreBehind: () => this.writer.mustPauseApplying || this.pacing.mustPauseApplying,
+      isStoreBehind: () => this.writer.mustPauseApplying || this.space.pauses.isPaused,
       onEntryApplied: (index, term, results) => {
         this.services.onEntryApplied(index, term, results);
-        const { configuration, clusterTimeMs } = this.context.stateMachine;
-        this.historyRetention.onEntryApplied(clusterTimeMs);
-        this.pacing.onEntryApplied();
+        const { configuration } = this.context.stateMachine;
+        this.space.onEntryApplied();
         if (configuration?.index === index) this.onMembersApplied(configuration);
       },
       onSliceApplied: (index) => {
@@ -416,7 +395,7 @@ export class Replica implements RaftOutputHandler {
         this.services.onRaftNotifiedOfApply();
         this.hashComparison.onIndexApplied(index);
         this.expiryProposer.onIndexApplied(index);
-        if (this.logRetention.isNearQuota) this.logRetention.check(this.freeSpace.isSpaceScarce);
+        this.space.onSliceApplied();
       },
     });
   }
@@ -550,16 +529,12 @@ export class Replica implements RaftOutputHandler {
     this.context.peers.sendPings();
     this.voterTiming.update();
     this.availability.tick();
-    this.freeSpace.check();
-    if (this.raft.role === 'leader' && this.freeSpace.isDiskLow) this.transferOnLowDisk();
     this.quota.check();
-    this.historyDropper.tick();
+    this.space.tick();
     this.expiryProposer.proposeIfDue();
     this.outages.tick();
-    this.writer.checkPins(this.freeSpace.mustReleaseHistory(this.sender.pinsHistory ? this.pacing.debtBytes : 0));
+    this.writer.checkPins(this.space.plan?.releasesViews === true);
     this.writer.runMaintenance();
-    this.pacing.tick();
-    this.logRetention.check(this.freeSpace.isSpaceScarce);
     this.repairCatchUp?.tick();
     this.readBarrier.retryIfUnanswered();
     this.hashComparison.tick();
@@ -582,14 +557,6 @@ export class Replica implements RaftOutputHandler {
     this.context.env.report({ kind: 'membersChanged', index: members.index, voters, learners });
   }
 
-  /** Transfers leadership because the disk is nearly full and another member may have space. */
-  private transferOnLowDisk(): void {
-    const to = this.availability.findVoterWithSpace();
-    if (!this.hasOtherVoters || !this.freeSpace.tryBeginLeaderTransfer(to !== undefined)) return;
-    this.context.env.report({ kind: 'handsOverForRoom' });
-    this.loop.step(to === undefined ? { kind: 'transferLeadership' } : { kind: 'transferLeadership', to });
-  }
-
   private haltProtocol(): void {
     if (this.halted) return;
     this.halted = true;
@@ -599,7 +566,7 @@ export class Replica implements RaftOutputHandler {
     this.services.halt();
     this.expiryProposer.halt();
     this.quota.halt();
-    this.pacing.halt();
+    this.space.halt();
     this.sender.close();
     if (this.tickTimer !== undefined) this.context.env.timers.clear(this.tickTimer);
   }

@@ -8,12 +8,12 @@ import type { CommandResult } from '../../kv/commands.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { Availability } from './availability/availability.js';
-import type { FreeSpaceGuard } from '../resources/free-space.js';
 import type { StoreQuota } from '../resources/store-quota.js';
 import type { ProposedEntries } from './applier.js';
 import type { ClusterClock } from './cluster-clock.js';
 import type { ReplicaContext } from './context.js';
-import type { WriteGate } from './pacing/write-gate.js';
+import type { SpaceManager } from '../space/manager.js';
+import type { WriteGate } from '../space/write-gate.js';
 import type { ReadBarrier } from './read-barrier.js';
 import type { StoreWriter } from './store-writer.js';
 
@@ -28,7 +28,7 @@ export interface ReplicaHandle {
   readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly writeGate: Pick<WriteGate, 'admit' | 'admitQuiet' | 'isLimited'>;
-  readonly freeSpace: Pick<FreeSpaceGuard, 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
+  readonly space: Pick<SpaceManager, 'plan' | 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadIndexRequestId: number;

@@ -12,6 +12,7 @@ import type { ViewTable } from '../../kv/pinned-view.js';
 import type { StoreOperation, StoreView } from '../../kv/store.js';
 import type { LogIndex } from '../../raft/types.js';
 import { flushBacklogFactor, type NodeConfig } from '../config/node-config.js';
+import type { GcLag, GcObstacle } from '../space/core/io.js';
 import type { ReplicaContext } from './context.js';
 import { HistoryPins } from './history-pins.js';
 
@@ -37,12 +38,9 @@ export interface StoreWriterHost {
   onProgress(): void;
   /** Whether compacted history may be removed from the store now. */
   mayCollectGarbage(): boolean;
-  /** Whether writes are about to wait for the removal, so that batches must not yield to other work. Default false. */
-  isGcUrgent?(): boolean;
+  /** Default: `none`. */
+  gcLag?(): GcLag;
 }
-
-/** What keeps the removal of compacted history from proceeding: an open view, or the reclaiming of space. */
-export type GcObstacle = 'view' | 'reclaiming';
 
 export class StoreWriter {
   private readonly context: StoreWriterContext;
@@ -130,8 +128,8 @@ export class StoreWriter {
    * Expires the views that delay the removal of compacted history, if they have done so for too long or the
    * disk is nearly full. Called once per heartbeat.
    */
-  checkPins(isDiskLow: boolean): void {
-    if (this.isGcPending) this.pins.expireOverdue(isDiskLow);
+  checkPins(mustRelease: boolean): void {
+    if (this.isGcPending) this.pins.expireOverdue(mustRelease);
   }
 
   /** Flushes everything applied so far, then calls `done`. Called once, when the node closes. */
@@ -250,7 +248,8 @@ export class StoreWriter {
       stateMachine.gc.onBatchWritten();
       // Use the shortest pause while a view waits for the GC batch, or while writes produce garbage faster than
       // it is removed. The store would otherwise grow without bound under a full write load.
-      const isUrgent = this.pins.hasViewRequests || stateMachine.gc.hasBacklog;
+      const isBehind = stateMachine.gc.hasGarbage && (this.host.gcLag?.() ?? 'none') !== 'none';
+      const isUrgent = this.pins.hasViewRequests || isBehind;
       const pauseMs = isUrgent ? 0 : gcPauseToWorkRatio * (env.clock.nowMs() - this.gcStartedMs);
       if (!this.isStopping) {
         this.gcTimer = env.timers.set(Math.max(pauseMs, gcPauseMsMin), () => {
@@ -264,7 +263,7 @@ export class StoreWriter {
 
   /** A flush is urgent too, because the next GC batch waits for it. */
   private writeBatch(operations: Iterable<StoreOperation>, done: DoneCallback): void {
-    this.context.store.writeBatch(operations, done, this.host.isGcUrgent?.() === true);
+    this.context.store.writeBatch(operations, done, this.host.gcLag?.() === 'urgent');
   }
 
   /** Starts the next piece of work after a batch has finished. */

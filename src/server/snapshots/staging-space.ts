@@ -1,38 +1,32 @@
 // Checks that the disk has space to receive a snapshot while keeping the log's reserve free. The data that
 // arrives between two checks is small compared with that reserve.
 
-import type { Millis, EventReporter } from '../../base/env.js';
-import type { NodeEvent, ServerEnv } from '../events.js';
-import { LowDiskMonitor } from '../resources/low-disk.js';
+import type { Millis } from '../../base/env.js';
+import type { ServerEnv } from '../events.js';
+import { lowDiskThresholdBytes, recoveredBytes } from '../space/core/disk.js';
+import { createDiskProbe } from '../space/disk-probe.js';
 
 const checkIntervalMs: Millis = 100;
 
 export class StagingSpace {
-  private readonly report: EventReporter<NodeEvent>;
-  private readonly disk: LowDiskMonitor;
+  private readonly measure: () => void;
+  private isLow = false;
 
   /** `segmentBytes` is the size of a log segment. */
   constructor(env: Pick<ServerEnv, 'clock' | 'disk' | 'report'>, segmentBytes: number) {
-    this.report = env.report;
-    this.disk = new LowDiskMonitor({
-      env,
-      segmentBytes,
-      intervalMs: checkIntervalMs,
-      onChecked: (isLow, wasLow) => this.reportChange(isLow, wasLow),
+    const keptFreeBytes = lowDiskThresholdBytes(segmentBytes);
+    this.measure = createDiskProbe(env, checkIntervalMs, (freeBytes) => {
+      const wasLow = this.isLow;
+      this.isLow = freeBytes < (wasLow ? recoveredBytes(keptFreeBytes) : keptFreeBytes);
+      if (this.isLow || wasLow)
+        env.report({ kind: this.isLow ? 'stagingRoomLow' : 'stagingHasRoom', freeBytes, keptFreeBytes });
     });
-    this.disk.check();
+    this.measure();
   }
 
   /** Rechecks the free space, and returns whether more may be written. */
   hasSpace(): boolean {
-    this.disk.check();
-    return !this.disk.isLow;
-  }
-
-  private reportChange(isLow: boolean, wasLow: boolean): void {
-    const { freeBytes, thresholdBytes: keptFreeBytes } = this.disk;
-    const stats = { freeBytes, keptFreeBytes };
-    if (isLow) this.report({ kind: 'stagingRoomLow', ...stats });
-    else if (wasLow) this.report({ kind: 'stagingHasRoom', ...stats });
+    this.measure();
+    return !this.isLow;
   }
 }

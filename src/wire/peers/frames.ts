@@ -184,7 +184,7 @@ const spaceReportFrame = defineFrame(44, 'spaceReport', {
 export type SpaceReport = FrameValue<typeof spaceReportFrame>;
 
 /**
- * The rates of writes that a follower can sustain (server/replica/pacing/pacing.ts). It sends them to its leader once
+ * The rates of writes that a follower can sustain (server/space/core/space.ts). It sends them to its leader once
  * per heartbeat while it has a limit, and once when that ends.
  */
 const writeLimitFrame = defineFrame(54, 'writeLimit', {

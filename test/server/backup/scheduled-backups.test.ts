@@ -146,7 +146,7 @@ describe('the scheduler', () => {
     const sinks: StreamSink[] = [];
     /** The backup service of a replica. Its backups wait until the test ends them. */
     const newBackupService = (): BackupNode['backups'] => ({
-      open: (_request, sink) => {
+      openOrWait: (_request, sink) => {
         sinks.push(sink);
         return { next: () => undefined, close: () => undefined };
       },

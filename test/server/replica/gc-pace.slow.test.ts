@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { StoreWriter } from '../../../src/server/replica/store-writer.js';
+import { GcPacer } from '../../../src/server/space/core/gc-pacer.js';
 import { ManualTimers } from '../../fake-time.js';
 import { Bench, put } from '../../kv/helpers.js';
 
@@ -16,9 +17,20 @@ function pacedWriter() {
     timers,
   };
   const config = { store: { groupBytesMax: 1, groupIntervalMs: 100, cacheBytesMax: 1 } };
+  const sampleGc = () => ({
+    writtenBytes: 0,
+    compactedBytes: stateMachine.compactedBytes,
+    collectedBytes: stateMachine.collectedBytes,
+    deletedRecordCount: stateMachine.gc.deletedRecordCount,
+    hasGarbage: stateMachine.gc.hasGarbage,
+    obstacle: undefined,
+  });
+  const pacer = new GcPacer(sampleGc(), 0);
+  const onProgress = () => pacer.update(sampleGc(), nowMs);
+  const gcLag = () => pacer.lag;
   const writer = new StoreWriter(
     { env, config, stateMachine, store, fail: (error) => expect.unreachable(error.message) },
-    { mayFreezeMemtable: () => true, onProgress: () => undefined, mayCollectGarbage: () => true },
+    { mayFreezeMemtable: () => true, onProgress, mayCollectGarbage: () => true, gcLag },
   );
   const flush = () => {
     writer.flushSoon();

@@ -41,8 +41,8 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
     fail: () => undefined,
   };
   const quota = new StoreQuota(context, () => bench.write());
-  const freeSpace = { checkWrite: () => undefined, hasLogSpaceForDeletes: () => true };
-  const replica = { context, quota, freeSpace, readBarrier: {}, acceptsWrites: () => true };
+  const space = { checkWrite: () => undefined, hasLogSpaceForDeletes: () => true };
+  const replica = { context, quota, space, readBarrier: {}, acceptsWrites: () => true };
   const { requests, proposals } = new RequestService(replica as never, {} as never);
   /** The error code with which the leader rejects the write, or `proposed`. The write stays pending. */
   const queue = (operation: ClientOperation, sequence = 2): string => {

@@ -1,8 +1,8 @@
 // The pacer against a model of a store: what bounds its history, and which writers it leaves alone.
 
 import { describe, expect, test } from 'vitest';
-import { mebibyte } from '../../../../src/base/settings.js';
-import { GcPacer } from '../../../../src/server/replica/pacing/gc-pacer.js';
+import { mebibyte } from '../../../src/base/settings.js';
+import { GcPacer } from '../../../src/server/space/core/gc-pacer.js';
 
 const tickMs = 100;
 const ticksPerSecond = 1_000 / tickMs;

@@ -4,6 +4,9 @@
 import type { Millis } from '../../../base/env.js';
 import { mebibyte } from '../../../base/settings.js';
 
+/** Why the debt keeps growing: a backup or a snapshot blocks the collector, or the store hardly deletes. */
+export type DebtCause = 'backup' | 'snapshot' | 'store';
+
 interface Sizes {
   readonly debtBytes: number;
   /** The debt and the retained history. */
@@ -11,13 +14,14 @@ interface Sizes {
 }
 
 /** Each period is represented by its lowest sizes. It includes at least one automatic compaction. */
-export const trendPeriodMs: Millis = 120_000;
+const trendPeriodMs: Millis = 120_000;
 const periodsMin = 2;
 const growthBytesMin = 64 * mebibyte;
 
 export class DebtTrend {
-  /** The growth of the debt since it last fell, or 0 while that is too short or too small to count. */
-  growthBytes = 0;
+  /** `undefined` unless the debt has grown for long enough, and by enough. */
+  cause: DebtCause | undefined;
+  private lastBlocker: { readonly cause: DebtCause; readonly atMs: Millis } | undefined;
   private periodStartMs: Millis;
   private lowest: Sizes | undefined;
   /** The periods in which neither size has fallen: the sizes before them, those of the last one, and their number. */
@@ -27,9 +31,13 @@ export class DebtTrend {
     this.periodStartMs = nowMs;
   }
 
-  /** Called once per heartbeat. */
-  sample(debtBytes: number, historyBytes: number, nowMs: Millis): void {
-    if (debtBytes === 0) this.growthBytes = 0;
+  /** `blocker` is what keeps the collector from working now. */
+  sample(debtBytes: number, historyBytes: number, nowMs: Millis, blocker?: DebtCause): void {
+    if (blocker !== undefined) this.lastBlocker = { cause: blocker, atMs: nowMs };
+    // The trend describes the last complete period, which ends at most one period before now.
+    const { cause = 'store', atMs = -Infinity } = this.lastBlocker ?? {};
+    const likelyCause = nowMs - atMs <= 2 * trendPeriodMs ? cause : 'store';
+    this.cause &&= debtBytes === 0 ? undefined : likelyCause;
     const last = {
       debtBytes: Math.min(debtBytes, this.lowest?.debtBytes ?? Infinity),
       historyBytes: Math.min(historyBytes, this.lowest?.historyBytes ?? Infinity),
@@ -43,7 +51,7 @@ export class DebtTrend {
     this.streak = continues ? { ...streak, last, periods: streak.periods + 1 } : { first: last, last, periods: 0 };
     const { first, periods } = this.streak;
     const isGrowing = periods >= periodsMin && leastGrowthBytes(first, last) >= growthBytesMin;
-    this.growthBytes = isGrowing ? last.debtBytes - first.debtBytes : 0;
+    this.cause = isGrowing ? likelyCause : undefined;
   }
 }
 

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import type { NodeEvent } from '../../../src/server/events.js';
-import { HistoryRetention } from '../../../src/server/replica/history-retention.js';
+import { HistoryRetention } from '../../../src/server/space/core/history-retention.js';
 import { RevisionTimeTable } from '../../../src/kv/tables/revision-times.js';
 
 const hour = 3_600_000;
@@ -20,15 +20,14 @@ function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, fixedDbB
     sizeEstimate: { growthBytes: 0, staleSavedSizeBytes: 0 },
     latestRevisionTime: (timeMs: number, through: number) => times.latestAtOrBefore(timeMs, through),
   };
-  const env = { report: (event: NodeEvent) => void events.push(event) };
   /** Without compression and garbage. */
   const storeBytes = () =>
     state.dataBytes +
     state.supersededBytes -
     (times.latestAtOrBefore(Infinity, state.compactedRevision)?.supersededBytes ?? 0);
-  const status = () => ({ dbBytes: fixedDbBytes ?? storeBytes() });
-  const context = { env, config: { history }, stateMachine: state, status };
-  let retention = new HistoryRetention(context);
+  const sample = { history: state, storeBytes: () => fixedDbBytes ?? storeBytes() };
+  let retention = new HistoryRetention(history, state);
+  const applyAt = (nowMs: number) => events.push(...[retention.onEntryApplied(state, nowMs) ?? []].flat());
   const leader = {
     events,
     storeBytes,
@@ -40,19 +39,19 @@ function createLeader(history = { keepMs: hour, revisionsMin: 10_000 }, fixedDbB
         state.supersededBytes += bytes;
         state.sizeEstimate.growthBytes += growthBytes;
         state.dataBytes += growthBytes;
-        retention.onEntryApplied(nowMs);
+        applyAt(nowMs);
       }
       return leader;
     },
     /** Applies the compaction that is due, or the given one, and returns its revision. */
-    compact(nowMs = state.revision * 1_000, revision = retention.takeRevisionToCompact(nowMs)) {
+    compact(nowMs = state.revision * 1_000, revision = retention.takeRevisionToCompact(sample, nowMs)) {
       if (revision !== undefined) times.compact((state.compactedRevision = revision));
-      retention.onEntryApplied(nowMs);
+      applyAt(nowMs);
       return revision;
     },
     restart() {
       state.sizeEstimate.growthBytes = 0;
-      retention = new HistoryRetention(context);
+      retention = new HistoryRetention(history, state);
     },
   };
   return leader;

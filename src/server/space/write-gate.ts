@@ -1,16 +1,16 @@
 // Holds back the leader's ordinary writes to the rates that its own store and a majority of the voters can sustain.
 // The writes stay in the write scheduler meanwhile, so renewals pass them and callers take turns.
 
-import type { Millis, NodeEnv, NodeId, TimerHandle } from '../../../base/env.js';
-import { QuietCallers } from '../../../base/scheduling/quiet-callers.js';
-import { Throttle } from '../../../base/scheduling/throttle.js';
-import { versionOverheadBytes } from '../../../kv/write-txn.js';
-import { quorumValue } from '../../../raft/quorum.js';
-import type { Raft } from '../../../raft/raft.js';
-import { operationCost } from '../../../wire/commands/cost.js';
-import type { WriteLimitFrame } from '../../../wire/peers/frames.js';
-import type { NodeConfig } from '../../config/node-config.js';
-import type { ServerEnv } from '../../events.js';
+import type { Millis, NodeEnv, NodeId, TimerHandle } from '../../base/env.js';
+import { QuietCallers } from '../../base/scheduling/quiet-callers.js';
+import { Throttle } from '../../base/scheduling/throttle.js';
+import { versionOverheadBytes } from '../../kv/write-txn.js';
+import { quorumValue } from '../../raft/quorum.js';
+import type { Raft } from '../../raft/raft.js';
+import { operationCost } from '../../wire/commands/cost.js';
+import type { WriteLimitFrame } from '../../wire/peers/frames.js';
+import type { NodeConfig } from '../config/node-config.js';
+import type { ServerEnv } from '../events.js';
 
 export interface WriteGateContext {
   readonly env: Pick<NodeEnv, 'clock' | 'timers'> & Pick<ServerEnv, 'report'>;

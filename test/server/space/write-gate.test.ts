@@ -1,15 +1,15 @@
 // Which writes a leader holds back, and whose limits count.
 
 import { expect, test } from 'vitest';
-import type { ClientOperation } from '../../../../src/kv/commands.js';
-import { WriteWaits } from '../../../../src/server/api/write-waits.js';
-import { defaultNodeConfig } from '../../../../src/server/config/node-config.js';
-import { WriteGate } from '../../../../src/server/replica/pacing/write-gate.js';
-import { decodeClientCommand, encodeCommand } from '../../../../src/wire/commands/command-codec.js';
-import { VirtualTime } from '../../../fake-time.js';
-import { command, put } from '../../../kv/helpers.js';
-import { createProposals } from '../../api/create-proposals.js';
-import { FakeCaller } from '../../api/websocket-world.js';
+import type { ClientOperation } from '../../../src/kv/commands.js';
+import { WriteWaits } from '../../../src/server/api/write-waits.js';
+import { defaultNodeConfig } from '../../../src/server/config/node-config.js';
+import { WriteGate } from '../../../src/server/space/write-gate.js';
+import { decodeClientCommand, encodeCommand } from '../../../src/wire/commands/command-codec.js';
+import { VirtualTime } from '../../fake-time.js';
+import { command, put } from '../../kv/helpers.js';
+import { createProposals } from '../api/create-proposals.js';
+import { FakeCaller } from '../api/websocket-world.js';
 
 const large = put('k', 'x'.repeat(10_000));
 

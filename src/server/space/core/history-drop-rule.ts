@@ -1,19 +1,10 @@
 // Decides how much history to drop for a voter that is short of disk space: nothing if that would not end the
 // shortage, otherwise the oldest history that is enough, and never that of the last minute.
 
-import type { Millis } from '../../base/env.js';
-import { kvLimits, type Revision } from '../../kv/commands.js';
-import type { StateMachine } from '../../kv/state-machine.js';
-import { revisionTimeIntervalMs, type RevisionTime } from '../../kv/tables/revision-times.js';
-
-export type DroppableHistory = Pick<
-  StateMachine,
-  | 'revision'
-  | 'compactedRevision'
-  | 'supersededBeforeNewestBytes'
-  | 'latestRevisionTime'
-  | 'firstRevisionTimeSuperseding'
->;
+import type { Millis } from '../../../base/env.js';
+import { kvLimits, type Revision } from '../../../kv/commands.js';
+import { revisionTimeIntervalMs, type RevisionTime } from '../../../kv/tables/revision-times.js';
+import type { HistoryView } from './io.js';
 
 export interface SpaceNeed {
   /** Freeing less than this would not end the shortage. */
@@ -29,15 +20,12 @@ export type HistoryDropDecision =
   | { readonly kind: 'tooRecent' }
   | { readonly kind: 'notTheCause' };
 
-/** A client may retry a write for this long, and the response to its retry can need history. */
-const protectedMs: Millis = kvLimits.sessionTtlMs;
-
 /**
  * A compaction keeps the changes of its own revision. What a timestamp counts as superseded is therefore freed by a
  * compaction to the revision after it, which was written at the time of the timestamp.
  */
 export function decideHistoryDrop(
-  history: DroppableHistory,
+  history: HistoryView,
   { neededBytes, wantedBytes }: SpaceNeed,
   clusterTimeMs: Millis,
 ): HistoryDropDecision {
@@ -46,7 +34,8 @@ export function decideHistoryDrop(
   if (end === undefined || end.revision < compactedRevision) return { kind: 'notTheCause' };
   const keptFromBytes = history.latestRevisionTime(Infinity, compactedRevision)?.supersededBytes ?? 0;
   if (end.supersededBytes - keptFromBytes < neededBytes) return { kind: 'notTheCause' };
-  const untilMs = clusterTimeMs - protectedMs;
+  // A client may retry a write for this long, and the response to its retry can need history.
+  const untilMs = clusterTimeMs - kvLimits.sessionTtlMs;
   const newest = end.clusterTimeMs <= untilMs ? end : history.latestRevisionTime(untilMs, end.revision);
   if (newest === undefined || newest.supersededBytes <= keptFromBytes) return { kind: 'tooRecent' };
   const enough = history.firstRevisionTimeSuperseding(keptFromBytes + wantedBytes);
@@ -59,7 +48,7 @@ export function decideHistoryDrop(
  * The end of the history that can be dropped. The writes after the last timestamp followed it within one interval,
  * and no timestamp marks their end while a full disk rejects further writes.
  */
-function timeBeforeNewestRevision(history: DroppableHistory): RevisionTime | undefined {
+function timeBeforeNewestRevision(history: HistoryView): RevisionTime | undefined {
   const last = history.latestRevisionTime(Infinity, history.revision);
   if (last === undefined) return undefined;
   return {

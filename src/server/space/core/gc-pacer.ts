@@ -1,32 +1,20 @@
-// Decides how fast new versions may be written while the garbage collector is behind. It is pure: every input carries
-// its time. README.md explains why the result bounds the size of history.
+// Decides how fast new versions may be written while the garbage collector is behind. ../README.md
+// explains why the result bounds the size of history.
 
 import type { Millis } from '../../../base/env.js';
 import { mebibyte } from '../../../base/settings.js';
 import { versionOverheadBytes } from '../../../kv/write-txn.js';
-import type { GcObstacle } from '../store-writer.js';
+import type { GcLag, GcObstacle, GcSample } from './io.js';
 import { RecentRate } from './recent-rate.js';
-
-/** The state of one store. The sizes and the count never fall. */
-export interface GcSample {
-  /** All versions and tombstones that were written. */
-  readonly writtenBytes: number;
-  /** The part of them that is compacted. */
-  readonly compactedBytes: number;
-  /** The part of that which is deleted. */
-  readonly collectedBytes: number;
-  readonly deletedRecordCount: number;
-  readonly hasGarbage: boolean;
-  readonly obstacle: GcObstacle | undefined;
-}
 
 /** The allowance for the excess is what the collector deletes in a second, or in the time for which the reclaimer delays it, within these bounds. */
 const defaultAllowanceBytesMin = 16 * mebibyte;
 const allowanceBytesMax = 256 * mebibyte;
-/** The limit begins at this share of the allowance, where it is four times the collector's rate, so that it sets in gently. */
+/**
+ * The limit begins at this share of the allowance, where it is four times the collector's rate, so that it sets in gently.
+ * From half of that on, the collector is urgent, which often ends the excess.
+ */
 const limitedShare = 0.5;
-/** From this share of the allowance on, the collector stops yielding to other work. That often ends the excess. */
-const urgentShare = 0.25;
 /**
  * The collector is assumed to delete the smallest allowance within this many seconds, which gives 256 KiB a second. Its
  * measured rate is much too low while it has only ever deleted a few records at a time.
@@ -44,15 +32,21 @@ export class GcPacer {
   /** Like `collectedBytes`, which is only a rough estimate for the garbage that an earlier process has left. */
   private deletedBytes: number;
   // The following fields describe one pass, which lasts until no garbage is left.
+  /** A compaction has arrived before an earlier one was deleted. */
+  private isBehind = false;
   /** The lowest debt that a compaction has left. */
   private lowestDebtBytes = Infinity;
   /** The last compaction has left more than that, so the collector does not keep up. */
-  private isBehind = false;
+  private isLosingGround = false;
   /** Since then, the bytes written beyond the writers' share of the deletions. It is never negative. */
   private excessBytes = 0;
   /** It does not shrink during a pass, because the excess would then exceed it many times at once. */
   private allowanceBytes: number;
   private viewCount = 0;
+  /** The compacted bytes when a view was last open. */
+  private blockedThroughBytes = 0;
+  /** How long the collector has deleted nothing, although no view was open. */
+  private stuckMs: Millis = 0;
   /** How long the reclaimer has delayed the collector without a break. */
   private delayedMs: Millis = 0;
 
@@ -68,8 +62,17 @@ export class GcPacer {
     return Math.max(0, this.last.compactedBytes - this.deletedBytes);
   }
 
-  get isUrgent(): boolean {
-    return this.excessBytes > urgentShare * this.allowanceBytes;
+  get lag(): GcLag {
+    if (this.excessBytes > (limitedShare / 2) * this.allowanceBytes) return 'urgent';
+    return this.isBehind || this.owesForViews ? 'behind' : 'none';
+  }
+
+  /** Whether more than the smallest allowance is left of the debt that views have blocked. A stuck collector owes nothing. */
+  get owesForViews(): boolean {
+    return (
+      this.stuckMs < 1_000 * allowanceSecondsMax &&
+      this.blockedThroughBytes - this.deletedBytes > this.allowanceBytesMin
+    );
   }
 
   /**
@@ -83,7 +86,6 @@ export class GcPacer {
     return (this.writerShare * bytesPerSecond) / (ratio * ratio);
   }
 
-  /** Called after each batch of the store, and once per heartbeat. */
   update(sample: GcSample, nowMs: Millis): void {
     const { last, lastMs } = this;
     this.last = sample;
@@ -93,9 +95,13 @@ export class GcPacer {
     if (deletedBytes > 0) this.rate.record(deletedBytes, workedMs);
     else if (sample.hasGarbage) this.rate.recordWait(workedMs);
     this.delayedMs = last.hasGarbage && last.obstacle === 'reclaiming' ? this.delayedMs + nowMs - lastMs : 0;
+    this.stuckMs =
+      deletedBytes > 0 || sample.obstacle === 'view' || !last.hasGarbage ? 0 : this.stuckMs + nowMs - lastMs;
     if (!sample.hasGarbage) return this.endPass();
+    if (sample.obstacle === 'view') this.blockedThroughBytes = sample.compactedBytes;
+    this.isBehind ||= last.hasGarbage && sample.compactedBytes > last.compactedBytes;
     if (last.obstacle === 'view' && sample.obstacle !== 'view') this.onViewsClosed();
-    if (this.isBehind && last.obstacle !== 'view') {
+    if (this.isLosingGround && last.obstacle !== 'view') {
       const writtenBytes = sample.writtenBytes - last.writtenBytes;
       this.excessBytes = Math.max(0, this.excessBytes + writtenBytes - this.writerShare * deletedBytes);
       const earnedBytes = this.rate.bytesPerSecond * Math.max(1, this.delayedMs / 1_000);
@@ -123,19 +129,19 @@ export class GcPacer {
   private onCompaction(obstacle: GcObstacle | undefined): void {
     // What accumulates during the first view of a pass counts as one large compaction.
     if (obstacle === 'view' && this.viewCount === 0) return;
-    this.isBehind = this.debtBytes > this.lowestDebtBytes;
-    if (!this.isBehind) this.excessBytes = 0;
+    this.isLosingGround = this.debtBytes > this.lowestDebtBytes;
+    if (!this.isLosingGround) this.excessBytes = 0;
     this.lowestDebtBytes = Math.min(this.lowestDebtBytes, this.debtBytes);
   }
 
   private onViewsClosed(): void {
-    if (this.viewCount++ === 0 && !this.isBehind) this.lowestDebtBytes = Infinity;
+    if (this.viewCount++ === 0 && !this.isLosingGround) this.lowestDebtBytes = Infinity;
   }
 
   private endPass(): void {
     this.lowestDebtBytes = Infinity;
-    this.isBehind = false;
-    this.excessBytes = this.viewCount = 0;
+    this.isBehind = this.isLosingGround = false;
+    this.excessBytes = this.viewCount = this.blockedThroughBytes = 0;
     this.allowanceBytes = this.allowanceBytesMin;
   }
 }

@@ -1,8 +1,8 @@
 // Pauses a follower's applying between two entries, so that it writes new versions no faster than a given rate.
 
-import type { Millis, NodeEnv, TimerHandle } from '../../../base/env.js';
-import { Throttle } from '../../../base/scheduling/throttle.js';
-import { mebibyte } from '../../../base/settings.js';
+import type { Millis, NodeEnv, TimerHandle } from '../../base/env.js';
+import { Throttle } from '../../base/scheduling/throttle.js';
+import { mebibyte } from '../../base/settings.js';
 
 /** A huge entry would otherwise cause one long pause. The pacer lowers the rate to make up for the rest. */
 const chargedBytesMax = mebibyte;

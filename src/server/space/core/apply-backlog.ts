@@ -2,27 +2,13 @@
 // write, and when the follower accepts no more entries, which bounds its log under any leader.
 
 import type { Millis } from '../../../base/env.js';
-import type { Raft } from '../../../raft/raft.js';
 import type { LogIndex } from '../../../raft/types.js';
-import type { Wal } from '../../../storage/wal/wal.js';
-import type { NodeConfig } from '../../config/node-config.js';
+import type { LogSample, SpaceConfig } from './io.js';
 import { RecentRate } from './recent-rate.js';
 
-export interface ApplyBacklogContext {
-  readonly config: {
-    readonly snapshot: Pick<NodeConfig['snapshot'], 'logBytesMax'>;
-    readonly wal: Pick<NodeConfig['wal'], 'quotaBytes'>;
-    readonly raft: Pick<NodeConfig['raft'], 'inFlightBytesMax'>;
-  };
-  readonly raft: Pick<Raft, 'appliedIndex' | 'commitIndex'>;
-  readonly wal: Pick<Wal, 'entryBytesBetween'>;
-}
-
-/** A follower lags once an entry has waited this long. */
-const lagMsMin: Millis = 500;
-/** It asks for a limit only above this share of `logBytesMax`, because one slow entry shows no excess of writes. */
+/** A follower asks for a limit only above this share of `logBytesMax`, because one slow entry shows no excess of writes. */
 const limitedShareMin = 1 / 256;
-/** The limit steers the backlog towards what the follower applies in this time. */
+/** The limit steers the backlog towards what the follower applies in this time. It lags once an entry has waited half as long. */
 const targetLagMs: Millis = 1_000;
 /** The bounds of the limit, as multiples of the rate at which the follower has lately applied entries. */
 const rateFactorMin = 0.25;
@@ -32,19 +18,18 @@ const doublingMs: Millis = 250;
 const limitMemoryMs: Millis = 10 * doublingMs;
 /** The lowest limit fills the log in this many seconds, so ordinary load continues beside a hung store. */
 const fillSecondsMax = 1_024;
-const rateMemoryMs: Millis = 2_000;
 /** A leader whose commit index has stood still this long is idle, or needs this follower to commit. */
 const commitStallMs: Millis = 300;
-/** This covers the log that a leader keeps for a follower beyond the usual bound (server/resources/log-retention.ts). */
+/** This covers the log that a leader keeps for a follower beyond the usual bound (log-retention.ts). */
 const neededFactor = 3;
 
 export class ApplyBacklog {
-  private readonly context: ApplyBacklogContext;
+  private readonly inFlightBytesMax: number;
   /** The unapplied entries at which a lagging follower accepts no more, if the cluster commits without it. */
   private readonly usualBytesMax: number;
   /** The bound in any case. The rest of the quota is for applied entries, and for those in transit. */
   private readonly bytesMax: number;
-  private readonly rate = new RecentRate(rateMemoryMs);
+  private readonly rate = new RecentRate(2 * targetLagMs);
   private lastSample: { readonly appliedIndex: LogIndex; readonly atMs: Millis };
   /** An index that is not known to be applied, and when it was seen to be committed. */
   private awaited: { readonly index: LogIndex; readonly sinceMs: Millis };
@@ -52,22 +37,20 @@ export class ApplyBacklog {
   private laggedAtMs: Millis = -Infinity;
   private wasFull = false;
 
-  constructor(context: ApplyBacklogContext, nowMs: Millis) {
-    const { snapshot, wal, raft } = context.config;
-    this.context = context;
+  constructor({ snapshot, wal, raft }: SpaceConfig, appliedIndex: LogIndex, nowMs: Millis) {
+    this.inFlightBytesMax = raft.inFlightBytesMax;
     this.usualBytesMax = Math.min(snapshot.logBytesMax, wal.quotaBytes / 4);
     this.bytesMax = Math.min(
       Math.max(neededFactor * snapshot.logBytesMax, 4 * raft.inFlightBytesMax),
       wal.quotaBytes / 2,
     );
-    this.lastSample = { appliedIndex: context.raft.appliedIndex, atMs: nowMs };
+    this.lastSample = { appliedIndex, atMs: nowMs };
     this.awaited = this.leaderCommit = { index: 0, sinceMs: nowMs };
   }
 
   /** Uncommitted entries do not count. Only further entries could commit or replace them. */
-  get bytes(): number {
-    const { raft, wal } = this.context;
-    return raft.commitIndex > raft.appliedIndex ? wal.entryBytesBetween(raft.appliedIndex, raft.commitIndex) : 0;
+  measure({ appliedIndex, commitIndex, sizes }: LogSample): number {
+    return commitIndex > appliedIndex ? sizes.entryBytesBetween(appliedIndex, commitIndex) : 0;
   }
 
   /**
@@ -75,36 +58,37 @@ export class ApplyBacklog {
    * ends. It ends only when there is space for all that the leader sends at once, because the leader would otherwise
    * send most entries many times.
    */
-  checkFull(leaderCommit: LogIndex, nowMs: Millis): boolean {
+  checkFull(log: LogSample, leaderCommit: LogIndex, nowMs: Millis): boolean {
     if (leaderCommit !== this.leaderCommit.index) this.leaderCommit = { index: leaderCommit, sinceMs: nowMs };
     const isDispensable = nowMs - this.leaderCommit.sinceMs < commitStallMs && nowMs - this.laggedAtMs < limitMemoryMs;
     const bytesMax = isDispensable ? this.usualBytesMax : this.bytesMax;
-    const marginBytes = this.wasFull ? Math.min(bytesMax / 4, this.context.config.raft.inFlightBytesMax) : 0;
-    this.wasFull = this.bytes > bytesMax - marginBytes;
+    const marginBytes = this.wasFull ? Math.min(bytesMax / 4, this.inFlightBytesMax) : 0;
+    this.wasFull = this.measure(log) > bytesMax - marginBytes;
     return this.wasFull;
   }
 
   /** The rate of new entries that this member asks for; `Infinity` if it keeps up. */
-  limitBytesPerSecond(nowMs: Millis): number {
+  limitBytesPerSecond(log: LogSample, nowMs: Millis): number {
     const sinceLagMs = nowMs - this.laggedAtMs;
     if (sinceLagMs >= limitMemoryMs) return Infinity;
     const bytesPerSecondMin = this.usualBytesMax / fillSecondsMax;
     const bytesPerSecond = Math.max(bytesPerSecondMin, this.rate.bytesPerSecond);
-    const steeredFactor = (bytesPerSecond * targetLagMs) / (1_000 * Math.max(1, this.bytes));
+    const steeredFactor = (bytesPerSecond * targetLagMs) / (1_000 * Math.max(1, this.measure(log)));
     const factor = Math.min(rateFactorMax * 2 ** (sinceLagMs / doublingMs), Math.max(rateFactorMin, steeredFactor));
     return Math.max(bytesPerSecondMin, bytesPerSecond * factor);
   }
 
-  /** Called once per heartbeat. */
-  sample(nowMs: Millis): void {
-    const { raft, wal } = this.context;
-    const { appliedIndex, commitIndex } = raft;
+  sample(log: LogSample, nowMs: Millis): void {
+    const { appliedIndex, commitIndex, sizes } = log;
     const { appliedIndex: earlierIndex, atMs } = this.lastSample;
     if (appliedIndex === earlierIndex && commitIndex > appliedIndex) this.rate.recordWait(nowMs - atMs);
-    else this.rate.record(wal.entryBytesBetween(earlierIndex, appliedIndex), nowMs - atMs);
+    else this.rate.record(sizes.entryBytesBetween(earlierIndex, appliedIndex), nowMs - atMs);
     this.lastSample = { appliedIndex, atMs: nowMs };
     if (appliedIndex >= this.awaited.index) this.awaited = { index: commitIndex, sinceMs: nowMs };
-    else if (nowMs - this.awaited.sinceMs >= lagMsMin && this.bytes > limitedShareMin * this.usualBytesMax)
+    else if (
+      nowMs - this.awaited.sinceMs >= targetLagMs / 2 &&
+      this.measure(log) > limitedShareMin * this.usualBytesMax
+    )
       this.laggedAtMs = nowMs;
   }
 }

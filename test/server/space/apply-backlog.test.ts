@@ -1,26 +1,26 @@
 // When a follower asks for a limit, and when it refuses entries.
 
 import { expect, test } from 'vitest';
-import { kibibyte, mebibyte } from '../../../../src/base/settings.js';
-import { defaultNodeConfig } from '../../../../src/server/config/node-config.js';
-import { ApplyBacklog } from '../../../../src/server/replica/pacing/apply-backlog.js';
+import { kibibyte, mebibyte } from '../../../src/base/settings.js';
+import { defaultNodeConfig } from '../../../src/server/config/node-config.js';
+import { ApplyBacklog } from '../../../src/server/space/core/apply-backlog.js';
 
 /** Each entry has 1 KiB. */
 function createFollower(logBytesMax = defaultNodeConfig.snapshot.logBytesMax) {
-  const raft = { appliedIndex: 0, commitIndex: 0 };
-  const wal = { entryBytesBetween: (after: number, through: number) => kibibyte * Math.max(0, through - after) };
-  const backlog = new ApplyBacklog({ config: { ...defaultNodeConfig, snapshot: { logBytesMax } }, raft, wal }, 0);
+  const sizes = { entryBytesBetween: (after: number, through: number) => kibibyte * Math.max(0, through - after) };
+  const log = { appliedIndex: 0, commitIndex: 0, sizes };
+  const backlog = new ApplyBacklog({ ...defaultNodeConfig, snapshot: { logBytesMax } }, 0, 0);
   let nowMs = 0;
   /** The rates are in entries for each heartbeat. */
   const run = (heartbeats: number, committed: number, applied: number): void => {
     for (let heartbeat = 0; heartbeat < heartbeats; heartbeat++) {
-      raft.commitIndex += committed;
-      raft.appliedIndex = Math.min(raft.commitIndex, raft.appliedIndex + applied);
-      backlog.sample((nowMs += 100));
+      log.commitIndex += committed;
+      log.appliedIndex = Math.min(log.commitIndex, log.appliedIndex + applied);
+      backlog.sample(log, (nowMs += 100));
     }
   };
-  const limit = (): number => backlog.limitBytesPerSecond(nowMs);
-  return { backlog, run, limit, isFull: (leaderCommit: number) => backlog.checkFull(leaderCommit, nowMs) };
+  const limit = (): number => backlog.limitBytesPerSecond(log, nowMs);
+  return { backlog, run, limit, isFull: (leaderCommit: number) => backlog.checkFull(log, leaderCommit, nowMs) };
 }
 
 test('one slow entry causes no limit', () => {

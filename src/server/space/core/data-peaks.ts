@@ -1,8 +1,8 @@
 // Remembers how far the live data has fallen from its peaks. A delete turns live data into history without making
 // the store larger, so retention does not count that history (history-retention.ts). Each node tracks this in memory.
 
-import { mebibyte } from '../../base/settings.js';
-import type { Revision } from '../../kv/commands.js';
+import { mebibyte } from '../../../base/settings.js';
+import type { Revision } from '../../../kv/commands.js';
 
 /** The state between two entries. */
 export interface SizeSample {

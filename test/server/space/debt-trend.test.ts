@@ -1,8 +1,8 @@
 // When the collector's debt counts as growing.
 
 import { expect, test } from 'vitest';
-import { mebibyte } from '../../../../src/base/settings.js';
-import { DebtTrend } from '../../../../src/server/replica/pacing/debt-trend.js';
+import { mebibyte } from '../../../src/base/settings.js';
+import { DebtTrend } from '../../../src/server/space/core/debt-trend.js';
 
 type Sizes = (second: number) => readonly [debtMebibytes: number, retainedMebibytes: number];
 
@@ -12,7 +12,7 @@ function reportedSeconds(sizesAt: Sizes): number[] {
   return Array.from({ length: 1_800 }, (_, second) => second).filter((second) => {
     const [debt, retained] = sizesAt(second);
     trend.sample(debt * mebibyte, (debt + retained) * mebibyte, 1_000 * second);
-    return trend.growthBytes > 0;
+    return trend.cause !== undefined;
   });
 }
 

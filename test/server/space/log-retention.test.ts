@@ -3,7 +3,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { PeerProgress } from '../../../src/raft/raft.js';
-import { LogRetention, type LogRetentionContext } from '../../../src/server/resources/log-retention.js';
+import { defaultNodeConfig } from '../../../src/server/config/node-config.js';
+import { decideTruncation, spareSegmentLimit } from '../../../src/server/space/core/log-retention.js';
 
 interface Facts {
   readonly base: number;
@@ -19,7 +20,7 @@ interface Facts {
   readonly lastContactMs: number;
   readonly pinned: number | undefined;
   readonly quotaBytes?: number;
-  readonly isSpaceScarce?: boolean;
+  readonly space?: 'scarce' | 'short';
 }
 
 const quiet: Facts = {
@@ -50,32 +51,23 @@ const followerAt = (matchIndex: number, lastContactMs: number): PeerProgress => 
 /** Where a log with limits of 100 entries and 1,000 bytes is truncated, or `undefined` if it is not. */
 function cut(change: Partial<Facts>): { index: number | undefined; kept: number | undefined } {
   const facts = { ...quiet, ...change };
-  let index: number | undefined;
   let kept: number | undefined;
-  const context: LogRetentionContext = {
-    env: { clock: { nowMs: () => 60_000 } },
-    config: {
-      snapshot: { logEntriesMax: 100, logBytesMax: 1_000 },
-      raft: { electionTimeoutMsMax: 1_000 },
-      wal: { quotaBytes: facts.quotaBytes ?? 1_000_000 },
-    },
-    raft: {
-      baseIndex: facts.base,
-      lastIndex: facts.last,
-      appliedIndex: facts.applied,
-      progress: () => facts.matches.map((matchIndex) => followerAt(matchIndex, facts.lastContactMs)),
-    },
-    wal: {
-      logBytes: facts.bytes,
-      truncatableIndex: (bytes) => {
-        kept = bytes;
-        return facts.sealed;
-      },
-    },
-    stateMachine: { durableAppliedIndex: facts.durable },
-    loop: { truncatePrefix: (through) => (index = through) },
+  const config = {
+    snapshot: { logEntriesMax: 100, logBytesMax: 1_000 },
+    raft: { electionTimeoutMsMax: 1_000 },
+    wal: { quotaBytes: facts.quotaBytes ?? 1_000_000 },
   };
-  new LogRetention(context, { pinnedIndex: facts.pinned }).check(facts.isSpaceScarce);
+  const log = {
+    baseIndex: facts.base,
+    lastIndex: facts.last,
+    appliedIndex: facts.applied,
+    durableAppliedIndex: facts.durable,
+    pinnedIndex: facts.pinned,
+    bytes: facts.bytes,
+    sizes: { truncatableIndex: (bytes: number) => ((kept = bytes), facts.sealed) },
+  };
+  const followers = facts.matches.map((matchIndex) => followerAt(matchIndex, facts.lastContactMs));
+  const index = decideTruncation({ log, followers, nowMs: 60_000 }, config, facts.space ?? 'ample');
   return { index, kept };
 }
 
@@ -162,8 +154,21 @@ describe('neither a follower nor a snapshot holds back truncation', () => {
   });
 
   test('on a disk that will soon be nearly full', () => {
-    expect(cut({ ...held, isSpaceScarce: true }).index).toBe(1_040);
+    expect(cut({ ...held, space: 'scarce' }).index).toBe(1_040);
   });
+});
+
+test('on a disk that is short of space, the log keeps only what the store lacks', () => {
+  const small = { bytes: 600, sealed: 1_040, pinned: 1_020, matches: [1_001] };
+  expect(cut({ ...small, space: 'scarce' }).index).toBeUndefined();
+  expect(cut({ ...small, space: 'short' })).toEqual({ index: 1_040, kept: 0 });
+  expect(cut({ ...small, space: 'short', durable: 1_030 }).index).toBe(1_030);
+});
+
+test('the log keeps as many spares as a truncation frees, plus one', () => {
+  expect(spareSegmentLimit(defaultNodeConfig)).toBe(3);
+  const wal = { ...defaultNodeConfig.wal, segmentBytes: 16 * 1_048_576 };
+  expect(spareSegmentLimit({ ...defaultNodeConfig, wal })).toBe(9);
 });
 
 test('for any input, truncation only moves forward, never passes the store, and respects pins within their limits', async () => {
