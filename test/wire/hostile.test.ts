@@ -134,7 +134,14 @@ describe.each(protocols)('$name frames', (protocol) => {
         const isHello = (frame: WireValue[]): boolean => change > 0 && frame[0] === helloNumber;
         const refused = frames.findIndex((frame) => !isHello(frame));
         const error = thrownErrorIfAny(() => protocol.decode(packValue(frames)));
+        const [number, protocolMin, protocolMax] = frames[refused] ?? [];
+        // The hello of another protocol may have other fields, so its error names the versions.
+        const isOtherProtocol =
+          number === helloNumber &&
+          (Number(protocolMax) < localVersions.protocolMin || Number(protocolMin) > localVersions.protocolMax);
         if (refused < 0) expect(error).toBeUndefined();
+        else if (isOtherProtocol)
+          expect(error?.message).toContain(`protocol versions ${protocolMin} .. ${protocolMax}`);
         else expect(error?.message).toMatch(new RegExp(`frame ${refused}: .* must have .*\\d+ fields`));
       }),
       { numRuns: iterations(200) },
