@@ -1,7 +1,7 @@
 // npm run bench:run -- sustained: writes at full speed for a long time, and fails unless every backlog levels off.
 //
 //   npm run bench:run -- sustained [--workloads puts,batches,...] [--minutes N] [--interval-seconds 60]
-//                                  [--clients N] [--keys N] [--value-bytes N] [--build DIRECTORY] [--etcd]
+//                                  [--clients N] [--keys N] [--value-bytes N] [--backups] [--build DIRECTORY] [--etcd]
 //
 // Each workload keeps its live data constant, and gets three new nodes. `puts` runs for 30 minutes, and the others for 10.
 //
@@ -21,6 +21,8 @@
 // of the time for which the leader held back writes, and `overdue` the age of the kit's oldest record beyond its retention.
 // The exit code is 1 if one of these keeps growing (bench/sustained/levelling.ts), the store and the log exceed the
 // sizing rule, a write fails, or there is an election. The rate of a workload is that after the first third of its run.
+//
+// --backups reads one backup after the other from the node n1, and fails if one breaks off or none completes.
 //
 // --build measures another built tree. --etcd runs `puts` and `batches` on etcd instead, with its Go client and an automatic
 // compaction that keeps one minute; run `bench/etcd/etcd.sh install` first.
@@ -42,6 +44,7 @@ const { values } = parseArgs({
     clients: { type: 'string' },
     keys: { type: 'string' },
     'value-bytes': { type: 'string' },
+    backups: { type: 'boolean', default: false },
     build: { type: 'string', default: '.' },
     etcd: { type: 'boolean', default: false },
   },
@@ -57,7 +60,13 @@ const shape: RunOptions['shape'] = {
 };
 
 async function run(workload: Workload): Promise<RunResult> {
-  const options = { build: values.build, seconds: 60 * (minutes ?? workload.minutes), rowSeconds, shape };
+  const options = {
+    build: values.build,
+    seconds: 60 * (minutes ?? workload.minutes),
+    rowSeconds,
+    shape,
+    takesBackups: values.backups,
+  };
   try {
     if (!values.etcd || workload.overwrites === undefined) return await runOnKvorum(workload, options);
     return { operationsPerSecond: await runOnEtcd(workload.overwrites, options), faults: [] };

@@ -10,6 +10,7 @@ import { connectBuild } from '../builds.js';
 import { startDistantKvorum } from '../distant-systems.js';
 import type { System } from '../etcd-systems.js';
 import { cpuSteal } from '../machine.js';
+import { RepeatedBackups } from './backups.js';
 import { keepsGrowing, samplesMin } from './levelling.js';
 import { measureNodeMemory } from './memory.js';
 import { shortRetentionMs, type Overwrites, type Workload } from './workloads.js';
@@ -20,6 +21,7 @@ export interface RunOptions {
   readonly seconds: number;
   readonly rowSeconds: number;
   readonly shape: Partial<Overwrites>;
+  readonly takesBackups: boolean;
 }
 
 export interface RunResult {
@@ -76,6 +78,7 @@ export async function runOnKvorum(workload: Workload, options: RunOptions): Prom
   };
   const samples: Sample[] = [];
   const stopCompacting = workload.keepsDefaultHistory === true ? undefined : compactEarly(observer);
+  const backups = options.takesBackups ? new RepeatedBackups(observer) : undefined;
   printRow([...head, ...sizeColumns]);
   try {
     const first = await takeSample();
@@ -92,8 +95,10 @@ export async function runOnKvorum(workload: Workload, options: RunOptions): Prom
       printRow([...figures, heldPercent, 100 * stolenShare(), now.overdue, ...sizes]);
       [rowStart, stolenShare] = [now, cpuSteal()];
     }
-    return evaluate(first, samples, writers, { ...workload.overwrites, ...shape }.valueBytes);
+    const result = evaluate(first, samples, writers, { ...workload.overwrites, ...shape }.valueBytes);
+    return { ...result, faults: [...result.faults, ...(backups?.evaluate() ?? [])] };
   } finally {
+    backups?.stop();
     writers.stop();
     stopCompacting?.();
   }
