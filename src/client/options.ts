@@ -198,8 +198,8 @@ export interface PutOptions extends WriteOptions {
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds, and by any time without a
-   * leader. Above 0 and at most 2,592,000,000 (30 days); it is rounded up to at least a second.
+   * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds. With three or more voters,
+   * the time of an outage counts too. Above 0 and at most 2,592,000,000 (30 days); it is rounded up to at least a second.
    * Cannot be combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;

@@ -277,6 +277,11 @@ export class Memtables {
     });
   }
 
+  /** The number of a span's live keys, if the prefix cache has them. */
+  countCachedKeys(span: KeySpan): number | undefined {
+    return this.prefixCache.getKeys(span)?.length;
+  }
+
   /** Offers the complete list of a span's live keys to the prefix cache. */
   cacheKeysInSpan(span: KeySpan, found: readonly KeyWithLatestMeta[]): void {
     this.prefixCache.set(

@@ -182,7 +182,7 @@ export class RenewalForecast {
     });
   }
 
-  /** A TTL lease can also be evicted or aged. */
+  /** Whether the renewal certainly succeeds. That of a TTL lease is never certain, because other commands can end it early. */
   private willRenew(lease: Lease, principal: PrincipalName | undefined): boolean {
     const { tables, levels, formatLevel } = this;
     if (lease.holdsTtlKeys || this.uncertainIds.has(lease.id)) return false;

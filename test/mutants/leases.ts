@@ -15,8 +15,8 @@ export const leaseMutants: readonly Mutant[] = [
     edits: [
       {
         file: clusterClock,
-        find: 'this.currentMs = this.newestLoggedMs + this.leaderActiveMs;',
-        replace: 'this.currentMs = Math.max(this.newestLoggedMs, this.clock.nowMs());',
+        find: 'this.currentMs = this.newestLoggedMs + Math.max(this.leaderActiveMs, followsOutage ? 1 : 0);',
+        replace: 'this.currentMs = Math.max(this.newestLoggedMs + (followsOutage ? 1 : 0), this.clock.nowMs());',
       },
     ],
   },

@@ -1,4 +1,4 @@
-// Tells the callers that write little from the busy ones. Their writes may pass a backlog that others have caused.
+// Identifies the callers that write little. Their writes may pass a backlog that others have caused.
 
 import type { Millis } from '../env.js';
 

@@ -50,7 +50,7 @@ function append(ranges: TouchedRange[] | undefined, range: TouchedRange): Touche
 }
 
 /**
- * Calls `done` with the number of keys, or with the range's limit if one read of the store cannot tell. It may do so before
+ * Calls `done` with the number of keys, or with the range's limit if one read of the store does not find them all. It may do so before
  * it returns. A small prefix enters the prefix cache, so applying the write does not read it again.
  */
 export function measureRange(
@@ -59,6 +59,8 @@ export function measureRange(
   { span, keysMax, compare }: TouchedRange,
   done: (keyCount: number) => void,
 ): void {
+  const cachedCount = memtables.countCachedKeys(span);
+  if (cachedCount !== undefined) return done(Math.min(cachedCount, keysMax));
   const limit = Math.min(keysMax, compare === undefined ? measuredKeysMax : shortCompareKeysMax);
   const prefetch = new RangePrefetch(memtables, span, { keysMax: limit });
   const fails = ({ latestMeta }: KeyWithLatestMeta): boolean =>

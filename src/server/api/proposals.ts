@@ -9,7 +9,7 @@ import { ScheduledWrite, WriteScheduler } from '../../base/scheduling/write-sche
 import type { WindowSettings } from '../../base/scheduling/write-window.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { CommandResult, EntryTimes } from '../../kv/commands.js';
-import { isLeaseOperation, mayShed, writeCost } from '../../wire/commands/cost.js';
+import { isLeaseOperation, mayShed, rangeCost, writeCost } from '../../wire/commands/cost.js';
 import { loggedBytes, packEntries, withPrincipal, type EntryBatch, type PendingWrite } from './entry-batches.js';
 import type { KeyWindow, SizedWrite } from './key-window.js';
 import type { WriteWaits } from './write-waits.js';
@@ -80,6 +80,7 @@ export class Proposals {
   private readonly sizeByWrite = new Map<ScheduledWrite<PendingWrite>, SizedWrite>();
   /** The renewals that got their response before they were applied, with the number of leases that it reported as renewed. */
   private readonly promisedCountByWrite = new Map<ScheduledWrite<PendingWrite>, number>();
+  private promisedBytes = 0;
   /** The last entry with a renewal that this node has proposed as the current leader, or 0. */
   lastRenewalIndex: LogIndex = 0;
 
@@ -119,11 +120,12 @@ export class Proposals {
       encodedCommand,
       command: { operation },
     } = write;
-    const cost = writeCost(operation, encodedCommand.length);
     const size = this.options.keyWindow?.track(operation);
-    // In the lane of the leases, a write that waits for the key window would hold back the renewals.
-    const goesFirst = isLeaseOperation(operation.kind) || (size === undefined && this.passesGate(write, cost));
+    // Callers take turns by cost, so a revocation of many keys must cost as much as a range.
+    const cost = Math.max(writeCost(operation, encodedCommand.length), size === undefined ? 0 : rangeCost);
+    const goesFirst = isLeaseOperation(operation.kind) || this.passesGate(write, cost);
     const scheduled = new ScheduledWrite(write, caller.principal.name, caller, cost, goesFirst);
+    scheduled.isUrgentRenewal = operation.kind === 'keepLeases';
     const hasRoom = (): boolean => this.hasRoomFor(encodedCommand.length);
     if (!hasRoom() && !this.scheduler.makeRoom(scheduled, hasRoom, (excess) => this.refuse(excess, queueFullMessage))) {
       if (size !== undefined) this.options.keyWindow?.release(size);
@@ -191,13 +193,18 @@ export class Proposals {
   }
 
   /**
-   * Returns a renewal to which the caller will respond that it renews `count` leases, or `undefined` if it has its response.
-   * It leaves the window, so that further renewals can follow, but counts against the limits until it is applied.
+   * Returns a renewal to which the caller will respond that it renews `count` leases, or `undefined` if it has its response or
+   * must wait for it. It leaves the window, so that further renewals can follow, but is held until it is applied. Such renewals
+   * may take half of the limits.
    */
   takeForEarlyResponse(batch: ProposalBatch, position: number, count: number): PendingWrite | undefined {
     const scheduled = batch.scheduled[position];
     if (scheduled === undefined || this.promisedCountByWrite.has(scheduled)) return undefined;
+    const { pendingCommandsMax, pendingCommandBytesMax } = this.options.limits;
+    if (this.promisedCountByWrite.size >= pendingCommandsMax / 2 || this.promisedBytes >= pendingCommandBytesMax / 2)
+      return undefined;
     this.promisedCountByWrite.set(scheduled, count);
+    this.promisedBytes += scheduled.item.encodedCommand.length;
     this.scheduler.remove(scheduled);
     return scheduled.item;
   }
@@ -253,7 +260,7 @@ export class Proposals {
   /** Releases all writes after leadership is lost. `sent` means that the write is already in the log. */
   dropAll(respond: (write: PendingWrite, sent: boolean) => void): void {
     this.inFlightByIndex.clear();
-    this.lastRenewalIndex = 0;
+    this.lastRenewalIndex = this.promisedBytes = 0;
     for (const scheduled of this.pendingWrites.values()) {
       const { item, isInFlight } = scheduled;
       this.release(scheduled);
@@ -274,6 +281,7 @@ export class Proposals {
       () =>
         `a renewal in entry ${index} was reported to renew ${count} leases, but its result is ${result?.code} for ${result?.count}`,
     );
+    this.promisedBytes -= scheduled.item.encodedCommand.length;
     return this.promisedCountByWrite.delete(scheduled);
   }
 

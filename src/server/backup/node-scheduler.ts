@@ -6,6 +6,7 @@ import type { ClusterConfig } from '../config/cluster-file.js';
 import type { NodeEvent } from '../events.js';
 import type { ServerNode } from '../node.js';
 import { systemClock, systemTimers } from '../platform.js';
+import { lowDiskThresholdBytes } from '../space/core/disk.js';
 import { BackupDirectory } from './backup-directory.js';
 import { openPendingBackup } from './pending-backup.js';
 import { BackupScheduler } from './scheduler.js';
@@ -17,12 +18,6 @@ export interface NodeSchedulerOptions {
   readonly backup?: BackupConfig | undefined;
 }
 
-/**
- * The free space that scheduled backups leave on the data directory's disk, in WAL segments. It is twice the
- * threshold below which a node rejects puts (server/space/core/disk.ts).
- */
-const reservedWalSegments = 8;
-
 /** Returns `undefined` if scheduled backups are off. */
 export function createNodeBackupScheduler(
   node: ServerNode,
@@ -31,7 +26,8 @@ export function createNodeBackupScheduler(
 ): BackupScheduler | undefined {
   const schedule = resolveBackupSchedule(backup, cluster.backup);
   if (schedule === undefined) return undefined;
-  const reservedBytes = reservedWalSegments * cluster.node.wal.segmentBytes;
+  // Backups leave twice the space below which the node rejects puts.
+  const reservedBytes = 2 * lowDiskThresholdBytes(cluster.node.wal.segmentBytes, cluster.node.store.groupBytesMax);
   const { directory, recipients } = schedule;
   const options = { directory, recipients, nodeName, dataDirectory, reservedBytes };
   return new BackupScheduler({

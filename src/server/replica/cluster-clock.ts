@@ -73,7 +73,7 @@ export class ClusterClock {
 
   /**
    * From now on, time advances with this node's monotonic clock. After an outage it starts at least a millisecond later,
-   * so that timestamps tell the leases before the outage from those after it.
+   * so that timestamps separate the leases before the outage from those after it.
    */
   startLeading(followsOutage = false): void {
     this.currentMs = this.newestLoggedMs + Math.max(this.leaderActiveMs, followsOutage ? 1 : 0);

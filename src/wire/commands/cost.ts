@@ -6,7 +6,7 @@ import type { ClientOperation, TransactionStep } from '../../kv/commands.js';
 /** The CPU time of one operation, apart from its bytes. */
 export const operationCost = 512;
 /** The number of keys in a range is unknown until the write is applied. */
-const rangeCost = 32 * operationCost;
+export const rangeCost = 32 * operationCost;
 const renewedLeaseCost = 16;
 
 export function isLeaseOperation(kind: ClientOperation['kind'] | undefined): boolean {

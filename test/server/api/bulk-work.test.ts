@@ -1,10 +1,11 @@
 // What other clients see while one of them deletes large ranges.
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { kvLimits } from '../../../src/kv/commands.js';
+import { Proposals } from '../../../src/server/api/proposals.js';
 import { testCluster, type TestCluster } from '../../../src/testing/index.js';
-import { accessWorld, readWrite } from '../../access/world.js';
+import { accessWorld, nodeOf, readWrite } from '../../access/world.js';
 import { followerOf } from '../../gateway/backends.js';
 import { EtcdNode } from '../../gateway/etcd/harness.js';
 import { HttpCaller } from '../../gateway/http/caller.js';
@@ -36,6 +37,32 @@ test.for([false, true])('a lock outlasts a slow delete: access control is %s', a
   await cluster.waitFor(() => job.isDone);
   await cluster.advance(1_500);
   expect([lock.isHeld, await admin.count({ prefix: 'locks/' })]).toEqual([true, 1]);
+});
+
+test('a lock outlasts the grants that pile up behind a slow delete', async () => {
+  await using cluster = await testCluster({ seed: 1 });
+  const lock = await cluster.client().lock('locks/a', { ttlMs: 2_000 });
+  const others = upTo(3).map(() => cluster.client());
+  for (const kv of others) await kv.put('opens the session', '');
+  const job = startSlowDeletes(cluster, cluster.client(), 10);
+  await cluster.advance(100);
+  for (const kv of others) upTo(500).forEach(() => void kv.grantLease({ ttlMs: 60_000 }).catch(() => undefined));
+  await cluster.advance(3_500);
+  expect([job.isDone, lock.isHeld]).toEqual([false, true]);
+});
+
+test('a renewal does not wait for a slow delete in its own entry', async () => {
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  const kv = cluster.client();
+  const id = await kv.grantLease({ ttlMs: 60_000 });
+  await kv.keepLeaseAlive(id);
+  await kv.put('opens the session', '');
+  using onAppended = vi.spyOn(Proposals.prototype, 'onAppended');
+  const job = startSlowDeletes(cluster, kv, 8);
+  await kv.keepLeaseAlive(id);
+  const entries = onAppended.mock.calls.flatMap(([batches]) => batches);
+  const kinds = entries.map(({ writes }) => writes.map(({ command }) => command.operation.kind));
+  expect([job.isDone, kinds]).toEqual([false, [['keepLeases', 'transaction']]]);
 });
 
 test('the HTTP and etcd APIs renew a lease during a slow delete, and report the applied revision', async () => {

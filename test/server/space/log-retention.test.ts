@@ -20,7 +20,7 @@ interface Facts {
   readonly lastContactMs: number;
   readonly pinned: number | undefined;
   readonly quotaBytes?: number;
-  readonly space?: 'scarce' | 'short';
+  readonly space?: 'scarce' | 'short' | 'low';
 }
 
 const quiet: Facts = {
@@ -159,10 +159,16 @@ describe('neither a follower nor a snapshot holds back truncation', () => {
 });
 
 test('on a disk that is short of space, the log keeps only what the store lacks', () => {
-  const small = { bytes: 600, sealed: 1_040, pinned: 1_020, matches: [1_001] };
+  const small = { bytes: 600, sealed: 1_040, matches: [1_001] };
   expect(cut({ ...small, space: 'scarce' }).index).toBeUndefined();
   expect(cut({ ...small, space: 'short' })).toEqual({ index: 1_040, kept: 0 });
   expect(cut({ ...small, space: 'short', durable: 1_030 }).index).toBe(1_030);
+});
+
+test('a snapshot keeps its part of a small log until the disk is nearly full', () => {
+  const small = { bytes: 600, sealed: 1_040, pinned: 1_020 };
+  expect(cut({ ...small, space: 'short' }).index).toBe(1_020);
+  expect(cut({ ...small, space: 'low' }).index).toBe(1_040);
 });
 
 test('the log keeps as many spares as a truncation frees, plus one', () => {

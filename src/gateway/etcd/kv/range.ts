@@ -42,7 +42,7 @@ export function isLocalRead(context: EtcdContext, request: RangeRequest): boolea
 }
 
 /** `latest` is the view of the present. A request that names a revision reads that revision instead. */
-export function selectReadView(request: RangeRequest, latest: ReadView): ReadView {
+export function selectReadView(request: Pick<RangeRequest, 'revision'>, latest: ReadView): ReadView {
   if (request.revision <= 0) return latest;
   if (request.revision > latest.revision) throw etcdErrors.futureRevision;
   return new ReadView(latest.context, latest.call, request.revision);

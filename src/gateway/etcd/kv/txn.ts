@@ -12,7 +12,7 @@ import type { EtcdCall } from '../service.js';
 import { allComparesHold } from './compare.js';
 import { checkDeleteLimits } from './delete-limits.js';
 import { isOneKey, parseSpan } from './keys.js';
-import { buildRangeResponse, readRange, selectReadView, type RangeRequest } from './range.js';
+import { buildRangeResponse, readRange, selectReadView } from './range.js';
 import { rangesExceed } from './response-size.js';
 import { allLeaves, toValidationOperation, planTxn, type LeafStep, type TxnPlan } from './txn-plan.js';
 import { readLatest, ReadView } from './view.js';
@@ -129,8 +129,7 @@ class TxnResponseBuilder {
   /** The revision in a step's header: the view's until a step has changed something. */
   private revision: Revision;
   private leaves: readonly LeafStep[] = [];
-  /** The ranges whose size has been checked. */
-  private readonly checkedSteps = new Set<LeafStep>();
+  private isSizeChecked = false;
 
   constructor(
     view: ReadView,
@@ -159,16 +158,11 @@ class TxnResponseBuilder {
     return { header: {}, succeeded, responses };
   }
 
-  /** Checks the ranges from `first` up to the next write, after which they would read another state. */
-  private async checkRangesFrom(first: LeafStep): Promise<void> {
-    const requests: RangeRequest[] = [];
-    for (const step of this.leaves.slice(this.leaves.indexOf(first))) {
-      if (step.kind !== 'range') break;
-      requests.push(step.request);
-      this.checkedSteps.add(step);
-    }
+  private async checkSizeFrom(first: LeafStep): Promise<void> {
+    this.isSizeChecked = true;
     const bytesLeft = responseBytesMax - this.view.call.reservedMemoryBytes;
-    if (requests.length > 1 && (await rangesExceed(this.view, requests, bytesLeft))) throw responseTooLargeError;
+    if (await rangesExceed(this.view, this.leaves.slice(this.leaves.indexOf(first)), bytesLeft))
+      throw responseTooLargeError;
   }
 
   private async buildStepResponse(step: LeafStep | SelectedBranch): Promise<MessageInit<'ResponseOp'>> {
@@ -177,8 +171,7 @@ class TxnResponseBuilder {
       case 'branch':
         return { response_txn: await this.buildBranchResponse(step) };
       case 'range': {
-        if (view.call.reservedMemoryBytes > uncheckedBytesMax && !this.checkedSteps.has(step))
-          await this.checkRangesFrom(step);
+        if (view.call.reservedMemoryBytes > uncheckedBytesMax && !this.isSizeChecked) await this.checkSizeFrom(step);
         const result = await readRange(selectReadView(step.request, view), step.request);
         return { response_range: buildRangeResponse({ revision: this.revision }, step.request, result) };
       }

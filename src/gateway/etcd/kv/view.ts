@@ -74,6 +74,15 @@ export class ReadView {
     this.writtenSpans.push({ start, end, revision: undefined });
   }
 
+  /** A view that lacks the keys of the spans. Call it before `recordLastWrite`. */
+  without(spans: readonly KeySpan[]): ReadView {
+    if (spans.length === 0) return this;
+    const view = new ReadView(this.context, this.call, this.revision, this.isLatest);
+    view.writtenSpans.push(...this.writtenSpans);
+    for (const span of spans) view.recordDelete(span);
+    return view;
+  }
+
   /** The records of the span, a page at a time. */
   async *scan(span: KeySpan, { reverse, keysOnly, limit }: ScanOptions): AsyncGenerator<readonly KeyRecord[]> {
     const segments = this.splitAtWrites(span);

@@ -24,20 +24,22 @@ export function isNearQuota(logBytes: number, { wal }: Pick<SpaceConfig, 'wal'>)
 export function decideTruncation(
   { log, followers, nowMs }: Pick<SpaceSample, 'log' | 'followers' | 'nowMs'>,
   config: Pick<SpaceConfig, 'snapshot' | 'wal' | 'raft'>,
-  space: 'ample' | 'scarce' | 'short',
+  space: 'ample' | 'scarce' | 'short' | 'low',
 ): LogIndex | undefined {
   const { logEntriesMax, logBytesMax } = config.snapshot;
   const { baseIndex, lastIndex, bytes } = log;
   const entries = lastIndex - baseIndex;
-  const isTooLarge = space === 'short' || bytes > logBytesMax;
+  const isShort = space === 'short' || space === 'low';
+  const isTooLarge = bytes > logBytesMax;
   let index = entries > logEntriesMax ? lastIndex - Math.floor(logEntriesMax / 2) : baseIndex;
-  if (isTooLarge)
-    index = Math.max(index, log.sizes.truncatableIndex(space === 'short' ? 0 : Math.floor(logBytesMax / 2)) ?? 0);
+  if (isShort || isTooLarge)
+    index = Math.max(index, log.sizes.truncatableIndex(isShort ? 0 : Math.floor(logBytesMax / 2)) ?? 0);
   index = Math.min(index, log.durableAppliedIndex, log.appliedIndex);
-  const mustShrink = isNearQuota(bytes, config) || (space !== 'ample' && isTooLarge);
+  const mustShrink = isNearQuota(bytes, config) || space === 'low' || (space !== 'ample' && isTooLarge);
   const excess = mustShrink ? Infinity : Math.max(entries / logEntriesMax, bytes / logBytesMax);
   const live = followers.filter(({ lastContactMs }) => lastContactMs >= nowMs - config.raft.electionTimeoutMsMax);
-  if (excess <= retentionFactors.follower) index = Math.min(index, ...live.map(({ matchIndex }) => matchIndex));
+  if (!isShort && excess <= retentionFactors.follower)
+    index = Math.min(index, ...live.map(({ matchIndex }) => matchIndex));
   if (excess <= retentionFactors.snapshot) index = Math.min(index, log.pinnedIndex ?? index);
   return index > baseIndex ? index : undefined;
 }

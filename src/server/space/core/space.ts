@@ -55,7 +55,7 @@ export class Space {
       if (role === 'follower') this.reportLimits(sample, toLeader);
     }
     const isShort = disk.need !== undefined;
-    const level = isShort ? 'short' : disk.isScarce() ? 'scarce' : 'ample';
+    const level = disk.isLow ? 'low' : isShort ? 'short' : disk.isScarce() ? 'scarce' : 'ample';
     // A snapshot gives way before the leader rejects writes, once it holds as much space as is left until then.
     const snapshotBytes = sample.isSendingSnapshot && disk.isScarce() ? gc.debtBytes : 0;
     const mayTransfer =
