@@ -113,3 +113,17 @@ test('an edited key keeps its etcd lease, and only --overwrite shortens a deadli
   await importAll(kv, 'all');
   expect(await keysOf(kv)).toEqual(['a=new 2']);
 });
+
+test('a key with the same value that would expire before its line is not counted as imported', async () => {
+  await using from = await testCluster({ nodes: 1, seed: 1 });
+  await using to = await testCluster({ nodes: 1, seed: 2 });
+  const [source, target] = [from.client(), to.client()];
+  await source.put('a', '1', { ttlMs: 9 * dayMs });
+  await target.put('a', '1', { ttlMs: 2 * dayMs });
+  await exportAll(source);
+  await expect(importAll(target)).rejects.toMatchObject({ code: 'CONFLICT' });
+  expect(await keysOf(target)).toEqual(['a=1 2']);
+  await importAll(target, 'all');
+  await importAll(target);
+  expect(await keysOf(target)).toEqual(['a=1 9']);
+});

@@ -35,7 +35,9 @@ export function decideImport(line: EntryLine, present: PresentKey, context: Impo
   const hasValue = entry !== undefined && Buffer.compare(entry.value, line.value) === 0;
   if (entry !== undefined && !mayOverwrite(line, entry, context)) {
     const isPermanent = entry.leaseId === 0;
-    return { kind: hasValue && isPermanent === (line.expiresAtMs === undefined) ? 'same' : 'left' };
+    // The source may have renewed the key since an earlier import.
+    const endsEarlier = (deadline?.expiresAtMs ?? Infinity) < (line.expiresAtMs ?? 0) - toleranceMs;
+    return { kind: hasValue && isPermanent === (line.expiresAtMs === undefined) && !endsEarlier ? 'same' : 'left' };
   }
   if (line.expiresAtMs === undefined) return { kind: hasValue && entry.leaseId === 0 ? 'same' : 'written' };
   let { expiresAtMs } = line;

@@ -96,7 +96,7 @@ export class ImportWriter {
 
   summarize(): string {
     const { written, same, left, expired } = this.counts;
-    const skipped = left === 0 ? '' : `, ${left} skipped (a different value exists)`;
+    const skipped = left === 0 ? '' : `, ${left} skipped (a different value or deadline exists)`;
     const overdue = expired === undefined ? '' : `, ${expired} skipped (expired)`;
     return `wrote ${countOf(written, 'key')}, ${same} already had the same value${skipped}${overdue}`;
   }
