@@ -39,14 +39,14 @@ export class StartChecks {
     return sourceId;
   }
 
-  async checkTargetEmpty(): Promise<void> {
+  async checkTargetEmpty(hasTakenOver: boolean): Promise<void> {
+    const advice = hasTakenOver
+      ? 'it has been switched over or restored, so its keys may be newer than those of the source; to discard them, give both --overwrite and --accept-data-loss'
+      : `do not mirror into a cluster that clients write to; ${overwriteAdvice}`;
     const { target, range, signal } = this.options;
     const keys = scanWithRetries(this.options.retrier, 'target', target, { ...range, keysOnly: true, signal });
     for await (const { entry } of this.keys.scan('target', keys)) {
-      throw new KvorumError(
-        'CONFLICT',
-        `the target is not empty (it contains ${escapeKey(entry.key)}): do not mirror into a cluster that clients write to; ${overwriteAdvice}`,
-      );
+      throw new KvorumError('CONFLICT', `the target is not empty (it contains ${escapeKey(entry.key)}): ${advice}`);
     }
   }
 

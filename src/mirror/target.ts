@@ -117,6 +117,13 @@ export class MirrorTarget {
       : undefined;
   }
 
+  /** Whether an operator has deleted the mark of a takeover, in order to mirror into this cluster again. */
+  async isTakeoverWithdrawn(): Promise<boolean> {
+    const { client, signal } = this;
+    const [, last] = await this.retrier.retry('target', () => client.history(recordKey, { limit: 2, signal }));
+    return last?.entry !== undefined && parseRecord(last.entry.value)?.phase === 'released';
+  }
+
   private async writeAfter(
     previous: PendingStep | undefined,
     step: MirrorStep,

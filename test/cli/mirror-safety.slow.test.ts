@@ -30,6 +30,21 @@ test('protected keys are copied only into a cluster with access control', async 
   expect(await pair.target.get('secret')).toBeDefined();
 });
 
+test('a mirror with overwrite does not discard the keys of a target that was switched over, even after a compaction', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await source.put('a', '1');
+  expect(await pair.mirror({ overwrite: true, switchOver: true }).ended).toBeUndefined();
+  await target.compact((await target.put('new', '1')).revision);
+  await source.put('a', '2');
+  expect(await pair.mirror({ overwrite: true, switchOver: true }).ended).toMatchObject({
+    message: expect.stringContaining('--accept-data-loss') as string,
+  });
+  expect(await target.count({ prefix: 'new' })).toBe(1);
+  await pair.bring({ overwrite: true, acceptDataLoss: true });
+  expect(await stateOf(target)).toEqual([['a', '2']]);
+});
+
 test("a client's write in the target stops a running mirror for good, but a lock or a key outside the range does not", async () => {
   await using pair = await Pair.start();
   const { source, target } = pair;

@@ -78,7 +78,10 @@ export function addMirrorCommand(program: Command): void {
         'switch over although the source is unreachable; writes that were not yet copied are lost, and the target rejects further mirroring',
       ).conflicts('overwrite'),
     )
-    .option('--accept-data-loss', 'with --source-lost: accept a part of a transaction that can no longer be undone')
+    .option(
+      '--accept-data-loss',
+      'with --overwrite: discard the keys of a target that has been switched over or restored; with --source-lost: accept a part of a transaction that can no longer be undone',
+    )
     .addOption(shortRevisionsOption('with --switch-over: '))
     .addOption(keepHistoryOption('--switch-over'))
     .addOption(compactOption('--switch-over'))
@@ -90,8 +93,9 @@ export function addMirrorCommand(program: Command): void {
 async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void> {
   const { Mirror }: typeof MirrorModule = await import('../../mirror/mirror.js');
   const [range, targetFlags] = [rangeFromFlags(flags), targetClientFlags(flags)];
-  const { overwrite = false, switchOver = false, quietPeriod: quietMs, shortRevisions } = flags;
-  if (flags.acceptDataLoss) throw new UsageError('--accept-data-loss can be used only with --source-lost');
+  const { overwrite = false, switchOver = false, quietPeriod: quietMs, shortRevisions, acceptDataLoss } = flags;
+  if (acceptDataLoss && !overwrite)
+    throw new UsageError('--accept-data-loss can be used only with --overwrite or --source-lost');
   if (shortRevisions && !switchOver) throw new UsageError('--short-revisions can be used only with --switch-over');
   if (quietMs !== undefined && !switchOver) throw new UsageError('--quiet-period can be used only with --switch-over');
   const history = historyChoiceFromFlags(flags);
@@ -102,7 +106,7 @@ async function runMirror(flags: MirrorFlags, signal: AbortSignal): Promise<void>
     reached.source = true;
     const options = { source, range, overwrite, switchOver, quietMs, signal, writer: randomUUID(), env: systemEnv };
     const mirrorTo = (target: Kvorum): Promise<void> =>
-      followSource(new Mirror({ ...options, target, shortRevisions, history }), flags, signal);
+      followSource(new Mirror({ ...options, target, shortRevisions, history, acceptDataLoss }), flags, signal);
     return withClient(targetFlags, mirrorTo, { needsLeader: true });
   };
   try {
@@ -164,7 +168,9 @@ async function followSource(
     }
   }
   if (switchOver && !json) {
-    printMessage(`the target is now an independent cluster; it was ${describeProgress(mirror.progress())}`);
+    printMessage(
+      `the target is now an independent cluster; it was at revision ${mirror.progress()?.revision} of the source`,
+    );
   }
 }
 
