@@ -182,7 +182,7 @@ export interface Keys {
   /**
    * Deletes a key or a range. If nothing matches, `deleted` is 0. A range of more than 10,000 keys or 8 MiB
    * is deleted in several parts and is not atomic: after a failure midway, the error's `outcome` is `unknown`
-   * and `details.deleted` counts the keys deleted so far.
+   * and `details.deleted` counts the keys deleted so far. Without `timeoutMs`, each part has the client's timeout.
    *
    * Fails with CONFLICT (a ConflictError) if `ifRevision` does not hold; with INVALID_ARGUMENT or TOO_LARGE
    * before anything is sent; and with NO_SPACE, UNAVAILABLE, OVERLOADED, TIMEOUT, SESSION_LIMIT,

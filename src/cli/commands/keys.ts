@@ -123,9 +123,7 @@ function addDeleteCommand(program: Command): void {
       }
       if (flags.prefix !== undefined) checkPrefixEnds(command, [flags.prefix]);
       const target = key ?? range ?? {};
-      const { deleted, revision } = await withClient(flags, (client) =>
-        client.delete(target, { timeoutMs: flags.timeout }),
-      );
+      const { deleted, revision } = await withClient(flags, (client) => client.delete(target));
       if (flags.json) await writeJson({ deleted, revision });
       else await writeLine(`deleted ${deleted}, revision ${revision}`);
     });

@@ -22,14 +22,18 @@ export interface RangeDeleteContext {
  */
 export const keysPerDeleteMax = 5_000;
 
-/** Deletes `range` within `timeoutMs`: in one command if the cluster accepts that, otherwise in parts. */
+/** The caller's own limit for the whole delete, or the client's default, which applies to each request. */
+export type DeleteTimeout = { readonly totalMs: number } | { readonly eachMs: number };
+
+/** Deletes `range` in one command if the cluster accepts that, and otherwise in parts. */
 export async function deleteInParts(
   range: { readonly start: ByteString; readonly end: ByteString | undefined },
-  timeoutMs: number,
+  timeout: DeleteTimeout,
   steps: RangeDeleteContext,
 ): Promise<DeleteResult> {
-  const deadlineMs = steps.nowMs() + timeoutMs;
-  const timeLeftMs = (): number => Math.max(1, deadlineMs - steps.nowMs());
+  const startMs = steps.nowMs();
+  const timeLeftMs = (): number =>
+    'eachMs' in timeout ? timeout.eachMs : Math.max(1, startMs + timeout.totalMs - steps.nowMs());
   try {
     const { count, revision } = await steps.write({ kind: 'deleteRange', ...range }, timeLeftMs());
     return { deleted: count, revision };

@@ -136,6 +136,20 @@ test.for<[string, BulkWrite]>([
   expect((await other.put('other', '')).revision).toBe(before + 12);
 });
 
+test("a delete in parts outlasts the client's default timeout, but not its own", async () => {
+  const { commandKeysMax } = kvLimits;
+  using _limit = { [Symbol.dispose]: () => void Object.assign(kvLimits, { commandKeysMax }) };
+  Object.assign(kvLimits, { commandKeysMax: 100 });
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  const kv = cluster.client();
+  for (const part of upTo(20)) await kv.batch(upTo(100).map((at) => ({ put: `k/${part}/${at}`, value: '' })));
+  slowDownRanges(cluster, 500);
+  await expect(kv.delete({ prefix: 'k/' }, { timeoutMs: 1_000 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+  const startMs = cluster.now;
+  await kv.delete({ prefix: 'k/' });
+  expect([await kv.count({ prefix: 'k/' }), cluster.now - startMs > 10_000]).toEqual([0, true]);
+});
+
 test('small range deletes share round trips', async () => {
   await using cluster = await testCluster({ seed: 1, roundTripMs: 50 });
   const kv = cluster.client();
