@@ -1,9 +1,11 @@
 // Read-only access to a local node's data directory for CLI commands. The node may be running.
 
-import { statSync } from 'node:fs';
+import { realpathSync, statSync } from 'node:fs';
 import { KvorumError } from '../base/errors.js';
+import { shellCommand } from '../base/printed-command.js';
 import { rejectLegacyDirectory } from '../legacy/directory.js';
 import { hasAnonymousClientsMarker } from '../storage/data-dir/anonymous-marker.js';
+import { hasIdentity } from '../storage/data-dir/identity.js';
 import { NodeDisk } from '../storage/disk/node-disk.js';
 import { readOnlyDisk } from '../storage/disk/read-only-disk.js';
 import type { Member } from '../wire/clients/responses.js';
@@ -44,8 +46,8 @@ export function checkNotMemberDirectoryAt(dataDirectory: string): void {
 }
 
 /**
- * The cluster file that the member in this directory last ran with. Throws `CONFIG` if that file is gone, or if the
- * member needs one and does not know which.
+ * The cluster file that the member in this directory last ran with. Throws `CONFIG` if that file is gone, if the
+ * member needs one and does not know which, or if the directory is a copy, which must not write to the original's backups.
  */
 export function findClusterFileAt(
   dataDirectory: string,
@@ -55,6 +57,18 @@ export function findClusterFileAt(
   const disk = new NodeDisk(dataDirectory);
   const start = readStartRecord(disk);
   const path = start?.clusterFile;
+  const original = start?.dataDirectory;
+  const isCopy =
+    original !== undefined &&
+    hasIdentity(new NodeDisk(original)) &&
+    realpathSync(original) !== realpathSync(dataDirectory);
+  if (path !== undefined && isCopy) {
+    if (mayDrop) return undefined;
+    throw new KvorumError(
+      'CONFIG',
+      `${dataDirectory} is a copy of ${original}: give ${shellCommand`--cluster ${path}`} if it replaces that directory, or --drop-settings to run it without the original's settings and backups`,
+    );
+  }
   if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile() === true) return path;
   // Without a record, the marker still shows whether the last run required certificates.
   const hadTls = start === undefined && record.state === 'formed' && !hasAnonymousClientsMarker(disk);

@@ -6,8 +6,9 @@ import { KvorumError } from '../../base/errors.js';
 import { compareLineage, lineageUrlPath, type Lineage } from './lineage.js';
 
 const retryMs = 2_000;
-/** The check ends after about a minute, so that a later reuse of an address cannot stop running members. */
-const attemptsMax = 30;
+/** The check ends this long after the start, so that a later reuse of an address cannot stop running members. */
+export const joinCheckMs = 60_000;
+const attemptsMax = joinCheckMs / retryMs;
 
 export interface JoinAddressCheckOptions {
   readonly timers: Pick<Timers, 'set' | 'clear'>;

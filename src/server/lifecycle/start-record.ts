@@ -3,7 +3,7 @@
 // says so. Settings are refused rather than carried over, because a copy of the directory must not write to the
 // original's backups.
 
-import { resolve } from 'node:path';
+import { isAbsolute, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Disk } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
@@ -21,6 +21,10 @@ const formatVersion = 1;
 export interface StartRecord {
   /** An absolute path. Absent if the node had no cluster file. */
   readonly clusterFile?: string;
+  /** An absolute path, by which a copy of the directory is recognized. */
+  readonly dataDirectory?: string;
+  /** The working directory, if `--backup-dir` was relative to it. */
+  readonly workingDirectory?: string;
   readonly settings: readonly RecordedSetting[];
 }
 
@@ -33,6 +37,7 @@ interface RecordedSetting {
 
 export interface StartSettings {
   readonly cluster: ClusterConfig;
+  readonly dataDirectory?: string;
   readonly backup?: BackupConfig | undefined;
   readonly audit?: AuditConfig | undefined;
   readonly dropSettings?: boolean | undefined;
@@ -46,11 +51,16 @@ export function readStartRecord(disk: Disk): StartRecord | undefined {
 
 /** A full disk must not stop the node. The earlier record then stays. */
 export function saveStartRecord(disk: Disk, start: StartSettings): void {
-  const { file } = start.cluster;
-  const record = { ...(file === undefined ? {} : { clusterFile: file }), settings: listSettings(start) };
+  const { cluster, dataDirectory, backup } = start;
+  const record: StartRecord = {
+    ...(cluster.file === undefined ? {} : { clusterFile: cluster.file }),
+    ...(dataDirectory === undefined ? {} : { dataDirectory: resolve(dataDirectory) }),
+    ...(backup?.directory === undefined || isAbsolute(backup.directory) ? {} : { workingDirectory: process.cwd() }),
+    settings: listSettings(start),
+  };
   if (isDeepStrictEqual(record, readStartRecord(disk))) return;
   try {
-    writeJsonFile(disk, recordPath, formatVersion, record);
+    writeJsonFile(disk, recordPath, formatVersion, { ...record });
   } catch (error) {
     if (!isNoSpace(error)) throw error;
   }
@@ -63,6 +73,7 @@ export function checkKeepsSettings(disk: Disk, start: StartSettings): void {
   const { clusterFile } = record;
   const isSameFile = clusterFile !== undefined && clusterFile === start.cluster.file;
   const present = new Set(listSettings(start).map(({ name }) => name));
+  if (hasMovedBackups(record, start)) present.delete('backup.directory');
   const missing = record.settings.filter(({ name, flags }) => !present.has(name) && (flags.length > 0 || !isSameFile));
   if (missing.length === 0) return;
   const needsFile = clusterFile !== undefined && missing.some(({ flags }) => flags.length === 0);
@@ -73,6 +84,13 @@ export function checkKeepsSettings(disk: Disk, start: StartSettings): void {
     'CONFIG',
     `this node last ran with ${names}, which this start lacks: ${remedy}, or start it once with --drop-settings (dropSettings in startServer) to do without`,
   );
+}
+
+/** Whether the same relative path now names another directory. */
+function hasMovedBackups({ workingDirectory, settings }: StartRecord, { backup }: StartSettings): boolean {
+  if (workingDirectory === undefined || backup?.directory === undefined) return false;
+  const before = settings.find(({ name }) => name === 'backup.directory')?.flags.at(-1);
+  return resolve(workingDirectory, backup.directory) === before && resolve(backup.directory) !== before;
 }
 
 function listSettings({ cluster, backup = {}, audit = {} }: StartSettings): RecordedSetting[] {

@@ -1,6 +1,6 @@
-// Keeps a node from founding an empty cluster because its working directory has changed. A relative data directory is
-// also looked for beside the cluster file, and below the working directory of the node's last start, which a small
-// file beside the cluster file remembers.
+// Keeps a node from founding an empty cluster because its working directory has changed, or `--data-dir` is missing. A
+// relative data directory is also looked for beside the cluster file, and below the working directory of the node's last
+// start. A small file beside the cluster file remembers both directories of that start.
 
 import { mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -11,6 +11,12 @@ import { NodeDisk } from '../../storage/disk/node-disk.js';
 import { readStartRecord } from './start-record.js';
 
 const stateDirectory = '.kvorum';
+
+/** Absolute paths. */
+interface LastStart {
+  readonly workingDirectory: string;
+  readonly dataDirectory: string;
+}
 
 /**
  * The data directory of a node that was given none: `.kvorum/<name>` beside the cluster file, unless the node already
@@ -28,12 +34,14 @@ export function chooseDataDirectory(name: string, clusterFile: string | undefine
   const candidates = isHereUnclaimed ? [here, ...own] : own;
   const [first, second] = candidates;
   if (first !== undefined && second === undefined) return first;
-  if (first === undefined && (used.length === 0 || isUsed(beside))) return beside;
-  const choices = first === undefined ? [...used, beside] : candidates;
+  const last = readLastStart(name, clusterFile)?.dataDirectory;
+  const others = used.length === 0 && last !== undefined && isUsed(last) ? [last] : used;
+  if (first === undefined && (others.length === 0 || isUsed(beside))) return beside;
+  const choices = first === undefined ? [...others, beside] : candidates;
   const flags = choices.map((directory) => shellCommand`--data-dir ${resolve(directory)}`);
   throw new KvorumError(
     'CONFIG',
-    `cannot tell which data directory is that of node ${name}: give ${flags.join(' or ')}`,
+    `cannot determine which data directory is that of node ${name}: give ${flags.join(' or ')}`,
   );
 }
 
@@ -49,15 +57,17 @@ export function checkWorkingDirectory(dataDirectory: string, name: string, clust
   );
 }
 
-/** Remembers the working directory, if the data directory depends on it and is not found from the cluster file. */
+/** Remembers where the data is, unless that is the default place. */
 export function recordWorkingDirectory(dataDirectory: string, name: string, clusterFile: string | undefined): void {
-  if (clusterFile === undefined || isAbsolute(dataDirectory)) return;
-  const path = workingDirectoryFile(name, clusterFile);
-  const besideFile = [dataDirectory, join(stateDirectory, name)].map((each) => resolve(dirname(clusterFile), each));
-  if (besideFile.includes(resolve(dataDirectory))) return;
+  if (clusterFile === undefined || resolve(dataDirectory) === resolve(dirname(clusterFile), stateDirectory, name))
+    return;
+  const path = lastStartFile(name, clusterFile);
+  const start: LastStart = { workingDirectory: process.cwd(), dataDirectory: resolve(dataDirectory) };
+  // The working directory that led to this data stays recorded.
+  if (readLastStart(name, clusterFile)?.dataDirectory === start.dataDirectory && isAbsolute(dataDirectory)) return;
   try {
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, process.cwd());
+    writeFileSync(path, JSON.stringify(start));
   } catch {
     // A node need not be able to write beside its cluster file. It then cannot create its default directory there either.
   }
@@ -65,22 +75,22 @@ export function recordWorkingDirectory(dataDirectory: string, name: string, clus
 
 /** Where a node has used `relativePath`, without duplicates. Below the present working directory it stays relative. */
 function findUsedDirectories(relativePath: string, name: string, clusterFile: string): string[] {
-  const bases = [readWorkingDirectory(name, clusterFile) ?? [], dirname(clusterFile)].flat();
+  const bases = [readLastStart(name, clusterFile)?.workingDirectory ?? [], dirname(clusterFile)].flat();
   const used = [relativePath, ...bases.map((base) => resolve(base, relativePath))].filter(isUsed);
   const realPaths = used.map((directory) => realpathSync(directory));
   return used.filter((_, at) => realPaths.indexOf(realPaths[at] ?? '') === at);
 }
 
-function readWorkingDirectory(name: string, clusterFile: string): string | undefined {
+function readLastStart(name: string, clusterFile: string): LastStart | undefined {
   try {
-    return readFileSync(workingDirectoryFile(name, clusterFile), 'utf8');
+    return JSON.parse(readFileSync(lastStartFile(name, clusterFile), 'utf8')) as LastStart;
   } catch {
     return undefined;
   }
 }
 
-function workingDirectoryFile(name: string, clusterFile: string): string {
-  return join(dirname(clusterFile), stateDirectory, `${name}.workdir`);
+function lastStartFile(name: string, clusterFile: string): string {
+  return join(dirname(clusterFile), stateDirectory, `${name}.last-start.json`);
 }
 
 function isUsed(directory: string): boolean {

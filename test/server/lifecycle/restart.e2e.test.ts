@@ -1,6 +1,6 @@
 // A node that is restarted with other flags, or from another working directory, stays what it was or refuses to start.
 
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { resolveStartConfig } from '../../../src/cli/commands/start/config.js';
@@ -46,6 +46,27 @@ test('a member remembers its cluster file, and does not start without it', async
   expect(await keepMs()).toBe(4_500_000);
   rmSync(join(dataDir, 'anonymous.json'));
   await expect(keepMs()).rejects.toThrow('last ran with TLS');
+});
+
+test("a copy of a data directory does not adopt the original's cluster file, but a moved one does", async () => {
+  const nodes = await planNodes(1);
+  const file = writeClusterFile(nodes);
+  await runOnce(nodes, { cluster: loadClusterFile(file) });
+  const [original = '', dataDir = ''] = ['n1', 'copy'].map((name) => join(nodes.directory, name));
+  cpSync(original, dataDir, { recursive: true });
+  await expect(resolveStartConfig({ dataDir }, signal)).rejects.toThrow(`is a copy of ${original}`);
+  expect((await resolveStartConfig({ dataDir, dropSettings: true }, signal)).readCluster().file).toBeUndefined();
+  renameSync(original, `${original}.old`);
+  expect((await resolveStartConfig({ dataDir }, signal)).readCluster().file).toBe(file);
+});
+
+test('a node that has its data elsewhere does not start empty without --data-dir', async () => {
+  const nodes = await planNodes(1);
+  const cluster = writeClusterFile(nodes);
+  await runOnce(nodes, { cluster: loadClusterFile(cluster) });
+  await expect(resolveStartConfig({ cluster, node: 'n1' }, signal)).rejects.toThrow(
+    `give --data-dir ${join(nodes.directory, 'n1')} or`,
+  );
 });
 
 test('a node finds its data from any working directory, also if an earlier release put it below one', async () => {

@@ -3,7 +3,7 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { parseClusterConfig } from '../../../src/server/config/cluster-file.js';
 import { checkKeepsSettings, saveStartRecord, type StartSettings } from '../../../src/server/lifecycle/start-record.js';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.js';
@@ -53,4 +53,14 @@ test('a setting from a flag must be given again, or moved into the file', () => 
   expect(() => restart(before, unencrypted)).toThrow('last ran with backup.recipients, which');
   restart(before, { ...before, backup: { ...backup, directory: '/other' } });
   restart(before, startWith('/a.json', { backup, audit: { level: 'writes' } }));
+});
+
+test('a relative backup directory does not move with the working directory', () => {
+  const disk = new NodeDisk(root);
+  const start = (directory: string) => startWith('/a.json', {}, { backup: { directory } });
+  using cwd = vi.spyOn(process, 'cwd').mockReturnValue('/srv');
+  restart(start('backups'), start('backups'));
+  cwd.mockReturnValue('/home');
+  expect(() => checkKeepsSettings(disk, start('backups'))).toThrow('--backup-dir /srv/backups');
+  for (const directory of ['../srv/backups', '/home/backups']) checkKeepsSettings(disk, start(directory));
 });

@@ -165,6 +165,7 @@ export async function superviseJoin(
 ): Promise<Error | undefined> {
   const { join } = flags;
   if (join === undefined) return undefined;
+  const startMs = performance.now();
   const wait = (ms: number): Promise<void> => sleep(ms, undefined, { signal });
   const poll = async ({ members }: KvorumClient): Promise<CatchUpSample | undefined> => {
     const all = await members.list({ timeoutMs: joinProgressTimeoutMs, signal });
@@ -184,7 +185,10 @@ export async function superviseJoin(
     const options = { timeoutMs: joinProgressTimeoutMs, signal };
     const isOwnCluster = await correctMemberAddress({ client, server, options, wait, report: printMessage });
     // With a user certificate of the other cluster, the client can reach an address that the node itself cannot verify.
-    if (!isOwnCluster) return (await import('../../../server/cluster/join-addresses.js')).otherClusterError(join);
+    if (!isOwnCluster) {
+      const { joinCheckMs, otherClusterError } = await import('../../../server/cluster/join-addresses.js');
+      return performance.now() - startMs <= joinCheckMs ? otherClusterError(join) : undefined;
+    }
     await showCatchUp({ sample: () => poll(client), wait, report: printMessage });
     return undefined;
   };
