@@ -503,6 +503,8 @@ export class Replica implements RaftOutputHandler {
   private observeTimestamps(entries: readonly LogEntry[]): void {
     const [first] = entries;
     if (first === undefined) return;
+    const { stateMachine, formatSupport, wal } = this.context;
+    if (formatSupport.commandLevels.countOutage <= stateMachine.formatLevel) wal.startRecordingTime();
     this.clusterClock.truncateFrom(first.index);
     this.outageMeter.truncateFrom(first.index, this.clusterClock.newestLoggedMs);
     for (const { index, kind, payload } of entries) {

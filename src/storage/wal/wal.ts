@@ -165,6 +165,11 @@ export class Wal {
     this.armIdleTimer(emptyBatchAfterIdleMs);
   }
 
+  /** From now on, each batch records the node's wall-clock time. */
+  startRecordingTime(): void {
+    this.writer.recordsTime = true;
+  }
+
   /** The size of the log on disk, excluding preallocated space. */
   get logBytes(): number {
     return this.writer.logBytes;

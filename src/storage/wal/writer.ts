@@ -59,6 +59,7 @@ export class WalWriter {
   readonly walIndex: WalIndex;
   readonly sealedSegments: SealedSegments;
   readonly pool: SegmentPool;
+  recordsTime = false;
   private readonly options: WriterOptions;
   private readonly encoder = new BatchEncoder();
   /** Undefined between the end of one segment and the first batch of the next. */
@@ -176,7 +177,7 @@ export class WalWriter {
     synced: (batch: readonly QueuedWrite[]) => void,
   ): void {
     const { encoder, walIndex } = this;
-    const time = encodeBatchTime(this.options.clock.wallMs());
+    const time = this.recordsTime ? encodeBatchTime(this.options.clock.wallMs()) : 0;
     encoder.begin(active.checksumSeed, this.sequence + 1, this.chainChecksum, time);
     if (isFresh) {
       encoder.addSegmentStart(walIndex.lastIndex, walIndex.lastTerm, walIndex.baseIndex, walIndex.baseTerm);

@@ -5,6 +5,7 @@ import { currentFormatSupport, formatLevels } from '../../../src/kv/format-level
 import { OutageCounter } from '../../../src/server/replica/outages/counter.js';
 import { OutageMeter } from '../../../src/server/replica/outages/meter.js';
 import { testCluster, type TestCluster } from '../../../src/testing/index.js';
+import { nodeOf } from '../../access/world.js';
 
 const hourMs = 3_600_000;
 const settleMs = 2_500;
@@ -151,4 +152,15 @@ test('the leader ignores a report that was sent before the outage was counted', 
   reportAt(10);
   reportAt(10);
   expect(proposals).toEqual([{ kind: 'countOutage', byMs: 8_800, throughMs: 500 }]);
+});
+
+test('below the format level of outages, the log has no times, so that the previous release can salvage it', async () => {
+  const { commandLevels } = currentFormatSupport;
+  const { countOutage } = commandLevels;
+  using _level = { [Symbol.dispose]: () => void Object.assign(commandLevels, { countOutage }) };
+  Object.assign(commandLevels, { countOutage: formatLevels.max + 1 });
+  await using cluster = await testCluster({ nodes: 1, seed: 1 });
+  await cluster.client().put('k', '');
+  await restartAfter(cluster, 0);
+  expect(nodeOf(cluster, 'n1').replica.context.wal.recoveredEntriesWallMs).toBeUndefined();
 });
