@@ -50,7 +50,10 @@ export function metadataLines(backup: InspectedBackup, nowMs: number): string[] 
     ...(header.keepsRevisions === true
       ? [['migration', 'from the first release (data format 1): a restore keeps the revisions']]
       : []),
-    ['log', `up to log index ${index} (term ${term}), written ${formatDate(header.wallTimeMs)}`],
+    [
+      'log',
+      `up to log index ${index} (term ${term})${header.wallTimeMs > 0 ? `, written ${formatDate(header.wallTimeMs)}` : ''}`,
+    ],
     ...uncommittedEntriesRows(header),
     ['format level', String(formatLevel)],
     ['size', formatBytes(sizeBytes)],
