@@ -29,6 +29,12 @@ describe('an empty value', () => {
     await expect(parse(line)).rejects.toThrow('is empty, perhaps because a shell variable is unset');
   });
 
+  test('without quotes does not make the next option the value', async () => {
+    for (const line of ['delete --start --json', 'export --prefix --timeout=5s', 'access explain read --end --json'])
+      await expect(parse(line)).rejects.toThrow('is followed by the option --');
+    for (const line of ['delete --start=--json', 'range --prefix --other']) await parse(line);
+  });
+
   test.each(['delete --start "" --end b', 'delete --prefix ""', 'access explain read --prefix ""'])(
     'names --all: %s',
     async (line) => {

@@ -18,6 +18,7 @@ export function addCommandChecks(command: Command): void {
   recordTypedOptions(command);
   command.hook('preAction', () => {
     refuseEmptyValues(command);
+    refuseOptionsAsValues(command);
     refuseRepeatedOptions(command);
     refuseIgnoredOptions(command);
   });
@@ -31,6 +32,18 @@ function refuseEmptyValues(command: Command): void {
   }
   const empty = typedArguments(command).find(({ name, text }) => text === '' && !namesThatMayBeEmpty.includes(name));
   if (empty !== undefined) throw new UsageError(`the argument <${empty.name}> ${cause}: give it a value`);
+}
+
+/** An unset variable without quotes leaves no word at all, so the next option takes the place of the value. */
+function refuseOptionsAsValues(command: Command): void {
+  for (const { option, text = '' } of typedOptions(command)) {
+    const [flag] = text.split('=', 1);
+    const joined = `--${option.name()}=${text}`;
+    if (!command.options.some(({ long }) => long === flag) || command.parent?.args.includes(joined) === true) continue;
+    throw new UsageError(
+      `--${option.name()} is followed by the option ${flag}, perhaps because a shell variable is unset: give it a value, or join the two with "=" if that is its value`,
+    );
+  }
 }
 
 /** It prints no complete command, because the one without the bound is the mistake that the refusal prevents. */
