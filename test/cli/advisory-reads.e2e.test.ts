@@ -8,10 +8,7 @@ import { z } from 'zod';
 import { connect } from '../../src/client/index.js';
 import { log, task } from '../../src/kit/index.js';
 import { until, waitTimeoutMs } from '../waiting.js';
-import { freePorts } from '../ports.js';
-import { MixedCluster } from '../upgrade/cluster.js';
-import { root } from '../e2e/doc-examples.js';
-import { cleanUpAll, connectTo, onCleanup, runCommand, startSingleNode, temporaryDirectory } from '../e2e/processes.js';
+import { cleanUpAll, onCleanup, runCommand, startSingleNode, temporaryDirectory } from '../e2e/processes.js';
 
 afterAll(cleanUpAll);
 

@@ -5,7 +5,7 @@ import type { KvorumClient } from '../../../src/client/index.js';
 import { kvLimits } from '../../../src/kv/commands.js';
 import { Proposals } from '../../../src/server/api/proposals.js';
 import { testCluster, type TestCluster } from '../../../src/testing/index.js';
-import { accessWorld, nodeOf, readWrite } from '../../access/world.js';
+import { accessWorld, readWrite } from '../../access/world.js';
 import { followerOf } from '../../gateway/backends.js';
 import { EtcdNode } from '../../gateway/etcd/harness.js';
 import { HttpCaller } from '../../gateway/http/caller.js';
