@@ -193,7 +193,7 @@ test('a member may relay only requests', () => {
     expect(() => leader.receive('f', { ...batch, message })).toThrow(expect.objectContaining({ code: 'PROTOCOL' }));
 });
 
-test("a backlog stays in the relay, where renewals and quiet callers pass it, and other callers take turns", () => {
+test('a backlog stays in the relay, where renewals and quiet callers pass it, and other callers take turns', () => {
   const pair = new Pair();
   const bulk = pair.caller();
   for (let id = 1; id <= 10; id++) pair.send(write(id, 1_048_576), bulk);
