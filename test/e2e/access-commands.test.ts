@@ -12,7 +12,6 @@ import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { blocksOf, readPage } from './doc-examples.js';
 import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
-import { repeatIfSkipped } from './skipped-checks.js';
 
 const directory = temporaryDirectory();
 const servers: RunningServer[] = [];
@@ -162,16 +161,15 @@ test('a token that is given as an option is not repeated in the error', async ()
   expect([code, stderr.includes('KVORUM_TOKEN'), stderr.includes('hunter2')]).toEqual([2, true, false]);
 });
 
-test('a mirror warns when only its source has access control on', async () => {
+test('a mirror refuses to copy if only its source has access control on', async () => {
   const address = `127.0.0.1:${(await freePorts(1))[0]}`;
   const cluster = loadClusterFile(writeClusterFile('target.json', [address]));
   const dataDirectory = join(directory, 'target');
   const target = await startServer({ nodeId: 'n1', cluster, dataDirectory, logLevel: 'silent' });
   onCleanup(() => target.stop());
-  // The target would refuse the source's token.
-  const mirror = () => runCommand(['mirror', '--to', address, '--switch-over', '--overwrite'], { environment });
-  expect(await repeatIfSkipped(mirror)).toMatchObject({
-    code: 0,
+  const mirror = await runCommand(['mirror', '--to', address, '--switch-over', '--overwrite'], { environment });
+  expect(mirror).toMatchObject({
+    code: 2,
     stderr: expect.stringContaining('the source has access control on and the target does not') as string,
   });
 });

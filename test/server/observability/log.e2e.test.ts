@@ -26,13 +26,13 @@ interface OneNode {
   readonly endpoint: string;
 }
 
-async function oneNode(directory: string): Promise<OneNode> {
+async function oneNode(directory: string, logLevel = 'debug'): Promise<OneNode> {
   const [port] = await freePorts(1);
   const endpoint = `127.0.0.1:${port}`;
   const file = join(directory, 'cluster.json');
   writeFileSync(file, JSON.stringify({ members: [{ id: 'n1', address: endpoint }] }));
   const data = join(directory, 'n1');
-  const flags = ['start', '--cluster', file, '--node', 'n1', '--data-dir', data, '--log-level', 'debug'];
+  const flags = ['start', '--cluster', file, '--node', 'n1', '--data-dir', data, '--log-level', logLevel];
   return { flags, data, endpoint };
 }
 
@@ -149,8 +149,8 @@ test('a late reader of the log still sees why the node exited', async () => {
 });
 
 test('unauthenticated connections do not flood the log', async () => {
-  const node = await oneNode(temporaryDirectory());
-  const command = startCommand([...node.flags, '--log-level', 'info']);
+  const node = await oneNode(temporaryDirectory(), 'info');
+  const command = startCommand(node.flags);
   await untilPrints(command, /this node is the leader/);
   const before = command.stderr().length;
   const startedAt = performance.now();

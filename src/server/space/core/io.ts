@@ -12,8 +12,11 @@ import type { NodeEvent } from '../../events.js';
 
 export type SpaceConfig = Pick<
   NodeConfig,
-  'wal' | 'store' | 'snapshot' | 'raft' | 'history' | 'dropHistoryOnLowDisk' | 'gcScale'
->;
+  'wal' | 'store' | 'snapshot' | 'raft' | 'history' | 'dropHistoryOnLowDisk'
+> & {
+  /** The published type of `NodeConfig` lacks this field, so it cannot be picked. */
+  readonly gcScale?: { readonly allowanceBytes: number | undefined };
+};
 
 /** The sizes and times of the applied history. */
 export type HistoryView = Pick<
