@@ -65,7 +65,7 @@ const rows: readonly Row[] = [
     'a shared engine writes without the token',
     'tokens',
     'gateway/engine.ts',
-    'this.network.requesterByRequest.set(pending, isRead ? getReader(caller) : requester);',
+    'this.network.requesterByRequest.set(pending, own);',
     '',
   ],
   ['a reader may store records', 'records', records, ' && write.size > 0', ''],

@@ -82,8 +82,8 @@ export const serviceMutants: readonly Mutant[] = [
       },
       {
         file: 'server/api/proposals.ts',
-        find: 'respond(write, found.term === term ? results[position] : undefined);',
-        replace: 'respond(write, results[position]);',
+        find: 'const result = found.term === term ? results[position] : undefined;',
+        replace: 'const result = results[position];',
       },
     ],
   },
@@ -98,8 +98,8 @@ export const serviceMutants: readonly Mutant[] = [
       },
       {
         file: 'server/api/proposals.ts',
-        find: 'respond(write, found.term === term ? results[position] : undefined);',
-        replace: 'respond(write, results[position]);',
+        find: 'const result = found.term === term ? results[position] : undefined;',
+        replace: 'const result = results[position];',
       },
       {
         file: 'server/api/request-service.ts',
