@@ -171,7 +171,10 @@ export class Leaseholder {
 
   /** Called when the holder learns that its lease has ended, for any reason. */
   private onLeaseEnded(): void {
-    if (KvorumError.is(this.lease?.endError, 'LEASE_NOT_FOUND')) this.context.countCoverage('lease lost');
+    // The cluster refuses to renew a TTL lease, so its end is no loss.
+    const isRenewable = this.lease !== undefined && !isTtlLeaseId(this.lease.id);
+    if (isRenewable && KvorumError.is(this.lease?.endError, 'LEASE_NOT_FOUND'))
+      this.context.countCoverage('lease lost');
     this.currentTenure = undefined;
     this.lease = undefined;
     this.runAfter(retryMs, () => this.grantLease());
