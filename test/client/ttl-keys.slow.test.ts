@@ -83,7 +83,9 @@ describe('shared leases', () => {
   test.each([dayMs, ttlMsMax])('a lease that was revoked is replaced (%i ms)', (ttlMs) =>
     withCluster(async (kv) => {
       await kv.put('a', '', { ttlMs });
-      await kv.revokeLease((await kv.get('a'))?.leaseId ?? 0);
+      const leaseId = (await kv.get('a'))?.leaseId ?? 0;
+      await kv.delete('a');
+      await kv.revokeLease(leaseId);
       await kv.batch([{ put: 'b', value: '', ttlMs }]);
       expect(await kv.leases()).toMatchObject([{ keys: 1 }]);
     }),
@@ -97,6 +99,7 @@ describe('shared leases', () => {
       ];
       await kv.batch(steps);
       const [kept, revoked] = await kv.getMany(['a', 'b']);
+      await kv.delete('b');
       await kv.revokeLease(revoked?.leaseId ?? 0);
       await kv.batch(steps);
       expect((await kv.get('a'))?.leaseId).toBe(kept?.leaseId);

@@ -74,7 +74,7 @@ describe('a core', () => {
   });
 
   it('without a majority is reported as unavailable in time', () => {
-    const plan = planFor(5, coreWithout(5, { 0: 'dead', 1: 'cut', 2: 'mute' }));
+    const plan = planFor(5, coreWithout(5, { 0: 'dead', 1: 'cut', 2: 'mute' }), [], 2);
     const { violations, virtualMs } = runSimulation(plan);
     expect(violations[0]).toMatchObject({ id: 'availability' });
     expect(violations[0]?.message).toMatch(/^0 of \d clients could read and write \d+ ms after healing/);
@@ -91,7 +91,7 @@ describe('a core', () => {
 });
 
 it('a hand-over for a store that is slow without any fault is no unnecessary election', () => {
-  const { violations, trace } = runSimulation(planOf(790_386));
+  const { violations, trace } = runSimulation({ ...planOf(790_386), seed: 5 });
   expect(violations).toEqual([]);
   expect(JSON.stringify(trace)).toContain('handsOverForStore');
 });

@@ -57,7 +57,8 @@ test('a past revision can be listed until it is compacted', async () => {
   const { revision } = await kv.delete('u');
   expect(await level(`prefix=u&revision=${revision - 1}`)).toEqual(['u', false]);
   await kv.compact(revision);
-  expect((await http.get('/revisions?timeMs=99999999999999')).json).toEqual({
+  // The nodes' clocks start at 1,700,000,000,000, and a time may be ten seconds ahead of them.
+  expect((await http.get('/revisions?timeMs=1700000008000')).json).toEqual({
     current: revision,
     oldest: revision,
     at: revision,

@@ -34,6 +34,7 @@ function leaderOf(bench: Bench, quotaBytes = 1_000) {
     env,
     config,
     raft,
+    membership: () => ({}),
     stateMachine: bench.machine,
     formatSupport: currentFormatSupport,
     formatLevel: currentFormatSupport.formatLevelMax,
