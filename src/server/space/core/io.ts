@@ -15,7 +15,7 @@ export type SpaceConfig = Pick<
   'wal' | 'store' | 'snapshot' | 'raft' | 'history' | 'dropHistoryOnLowDisk'
 > & {
   /** The published type of `NodeConfig` lacks this field, so it cannot be picked. */
-  readonly gcScale?: { readonly allowanceBytes: number | undefined };
+  readonly gcScale?: { readonly sliceRecords: number | undefined; readonly allowanceBytes: number | undefined };
 };
 
 /** The sizes and times of the applied history. */
