@@ -49,6 +49,12 @@ describe('a core', () => {
     expect(virtualMs).toBeGreaterThan(plan.safetyMs + plan.healMs / 2);
   });
 
+  it('replaces a leader whose disk hangs while both followers lack its entries (seed 81650271)', () => {
+    const { violations, trace } = runSimulation(planOf(81_650_271));
+    expect(violations).toEqual([]);
+    expect(JSON.stringify(trace)).toContain('n3 stays stuck permanently');
+  });
+
   it('of three converges while two outside nodes can send but not receive', () => {
     const plan = planFor(5, coreWithout(5, { 1: 'deaf', 3: 'flapping' }));
     const { violations, coverage } = runSimulation(plan);

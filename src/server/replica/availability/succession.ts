@@ -48,9 +48,11 @@ export class Succession {
     const { voters, outgoingVoters = [] } = raft.configuration;
     const others = [...new Set([...voters, ...outgoingVoters])].filter((voter) => voter !== nodeId);
     // The core acts as soon as a log write reaches `diskHungMs`, so it needs the choice for that moment in advance.
-    const able = others.filter(
-      (voter) => availabilityOf(voter).isAvailable && this.doesBetter(voter, Math.max(stallMs, diskHungMs), nowMs),
-    );
+    const available = others.filter((voter) => availabilityOf(voter).isAvailable);
+    // If no voter is available during a long stall, they may all be waiting for entries that the leader cannot read.
+    const isStuck = available.length === 0 && stallMs >= longStallFactor * diskHungMs;
+    const candidates = isStuck ? others.filter((voter) => this.isResponding(voter, nowMs)) : available;
+    const able = candidates.filter((voter) => this.doesBetter(voter, Math.max(stallMs, diskHungMs), nowMs));
     const withSpace = able.filter((voter) => !availabilityOf(voter).isShortOfSpace);
     const fit = withSpace.length > 0 ? withSpace : able;
     this.updateCore(others.filter((voter) => !fit.includes(voter)));
@@ -61,6 +63,12 @@ export class Succession {
     this.nextAttemptMs = nowMs + retryFactor * diskHungMs + config.raft.electionTimeoutMsMax;
     env.report({ kind: 'handsOverForStore', forMs: stallMs });
     loop.step({ kind: 'transferLeadership' });
+  }
+
+  private isResponding(voter: NodeId, nowMs: Millis): boolean {
+    const { raft, config } = this.context;
+    const lastContactMs = raft.progress().find(({ peer }) => peer === voter)?.lastContactMs ?? -Infinity;
+    return nowMs - lastContactMs <= config.raft.electionTimeoutMsMax;
   }
 
   private doesBetter(voter: NodeId, ownStallMs: Millis, nowMs: Millis): boolean {
