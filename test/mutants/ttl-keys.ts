@@ -20,9 +20,11 @@ export const ttlKeyMutants: readonly Mutant[] = [
   },
   {
     id: 'TTL2',
-    name: 'a backup misses the renewal of a TTL lease',
-    test: restore,
-    edits: [{ file: 'kv/tables/leases.ts', find: '!lease.holdsTtlKeys && ', replace: '' }],
+    name: 'a backup misses the renewal of a lease',
+    test: { ...restore, name: 'keeps etcd leases of ten minutes or more as etcd leases, with their renewals' },
+    edits: [
+      { file: 'kv/backup/lease-records.ts', find: 'of record.deadlines)', replace: 'of record.deadlines.slice(0, 0))' },
+    ],
   },
   {
     id: 'TTL5',
