@@ -101,7 +101,7 @@ export class Services implements ReplicaServices {
     const backupWriter: BackupStoreWriter = {
       flushSoon: () => writer.flushSoon(),
       openView: (tables) => writer.openView(tables),
-      delaysBackups: () => space.plan?.delaysBackups === true,
+      delaysBackups: () => space.delayBackup(),
     };
     this.backups = new Backups(replica.context, replica.readBarrier, backupWriter, clusterName);
   }

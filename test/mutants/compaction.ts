@@ -153,8 +153,8 @@ export const compactionMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'server/space/core/gc-pacer.ts',
-        find: 'this.isBehind = this.isLosingGround = false;',
-        replace: 'this.isLosingGround = false;',
+        find: 'this.isBehind = this.isLosingGround = this.isCatchingUp = false;',
+        replace: 'this.isLosingGround = this.isCatchingUp = false;',
       },
     ],
   },

@@ -28,7 +28,10 @@ export interface ReplicaHandle {
   readonly readBarrier: Pick<ReadBarrier, 'await' | 'freshness'>;
   readonly writer: Pick<StoreWriter, 'flushSoon' | 'openView'>;
   readonly writeGate: Pick<WriteGate, 'admit' | 'admitQuiet' | 'isLimited'>;
-  readonly space: Pick<SpaceManager, 'plan' | 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'>;
+  readonly space: Pick<
+    SpaceManager,
+    'plan' | 'delayBackup' | 'checkWrite' | 'hasLogSpaceForDeletes' | 'freeBytes' | 'shortageMessage'
+  >;
   readonly quota: Pick<StoreQuota, 'checkWrite' | 'growthBytesMax' | 'usage' | 'shortageMessage'>;
   /** The first ReadIndex request id for client reads. The replica's own requests use separate id ranges. */
   readonly firstReadIndexRequestId: number;

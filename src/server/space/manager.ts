@@ -31,6 +31,8 @@ type Occasion = Partial<Pick<SpaceSample, 'isHeartbeat' | 'compactsAtMs' | 'disk
 
 const measurementIntervalMs: Millis = 500;
 const logFullEventIntervalMs: Millis = 600_000;
+/** A refused backup counts as waiting for this long, which covers the pause before a client's retry. */
+const backupRetryMsMax: Millis = 5_000;
 
 export class SpaceManager {
   readonly gate: WriteGate;
@@ -43,6 +45,7 @@ export class SpaceManager {
   private readonly measureDisk: () => void;
   private writtenBytesAfterEntry: number;
   private lastLogFullEventMs: Millis = -Infinity;
+  private lastBackupDelayMs: Millis = -Infinity;
   private isHalted = false;
 
   constructor(context: SpaceContext, host: SpaceHost) {
@@ -103,6 +106,13 @@ export class SpaceManager {
   /** Whether the log can still take writes that add no data to the store. */
   hasLogSpaceForDeletes(): boolean {
     return this.core.disk.hasSpaceForDeletes(this.context.wal.logBytes);
+  }
+
+  /** Whether a backup that wants to start now must wait for the collector. */
+  delayBackup(): boolean {
+    if (this.plan?.delaysBackups !== true) return false;
+    this.lastBackupDelayMs = this.context.env.clock.nowMs();
+    return true;
   }
 
   /** Returns `NO_SPACE` if the write must be rejected. */
@@ -197,8 +207,9 @@ export class SpaceManager {
     const { compactedBytes, collectedBytes, appliedTerm } = stateMachine;
     const { deletedRecordCount, hasGarbage } = stateMachine.gc;
     const { voters, outgoingVoters = [] } = raft.configuration;
+    const nowMs = env.clock.nowMs();
     return {
-      nowMs: env.clock.nowMs(),
+      nowMs,
       isHeartbeat,
       compactsAtMs,
       role: raft.role !== 'leader' ? 'follower' : appliedTerm < raft.currentTerm ? 'newLeader' : 'leader',
@@ -208,6 +219,7 @@ export class SpaceManager {
       history: stateMachine,
       gc: { writtenBytes: this.writtenBytes, compactedBytes, collectedBytes, deletedRecordCount, hasGarbage, obstacle },
       isSendingSnapshot: pinsHistory,
+      isBackupWaiting: nowMs - this.lastBackupDelayMs < backupRetryMsMax,
       disk,
       storeBytes: () => status().dbBytes,
       hasVoterWithSpace: () => this.host.findVoterWithSpace() !== undefined,

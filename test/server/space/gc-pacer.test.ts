@@ -15,6 +15,8 @@ interface Load {
   readonly obstacleAt?: (second: number) => 'view' | 'reclaiming' | undefined;
   /** How many times larger the versions are than the leader estimates. */
   readonly underestimate?: number;
+  /** A backup of this duration starts whenever the pacer allows one. */
+  readonly backupSeconds?: number;
 }
 
 /** Every write overwrites a key, so all that was written is history until it is deleted. */
@@ -22,11 +24,10 @@ class Store {
   readonly sizes = { writtenBytes: 0, compactedBytes: 0, collectedBytes: 0 };
   peakBytes = 0;
   heldTicks = 0;
+  backupCount = 0;
+  private backupEndTick = 0;
   private readonly deletionRate: number;
-  private readonly pacer = new GcPacer(
-    { ...this.sizes, deletedRecordCount: 0, hasGarbage: false, obstacle: undefined },
-    0,
-  );
+  readonly pacer = new GcPacer({ ...this.sizes, deletedRecordCount: 0, hasGarbage: false, obstacle: undefined }, 0);
   private ticks = 0;
   private nextCompactionBytes = 0;
 
@@ -42,10 +43,17 @@ class Store {
     this.sizes.compactedBytes = this.nextCompactionBytes = this.sizes.writtenBytes;
   }
 
-  run(seconds: number, { offered, compactsEverySeconds = Infinity, obstacleAt, underestimate = 1 }: Load): this {
+  run(
+    seconds: number,
+    { offered, compactsEverySeconds = Infinity, obstacleAt, underestimate = 1, backupSeconds }: Load,
+  ): this {
     const { sizes, pacer } = this;
     for (let tick = 1; tick <= seconds * ticksPerSecond; tick++) {
-      const obstacle = obstacleAt?.(tick / ticksPerSecond);
+      if (backupSeconds !== undefined && this.ticks >= this.backupEndTick && !pacer.owesForViews) {
+        this.backupEndTick = this.ticks + backupSeconds * ticksPerSecond;
+        this.backupCount++;
+      }
+      const obstacle = this.ticks < this.backupEndTick ? 'view' : obstacleAt?.(tick / ticksPerSecond);
       const allowed = (underestimate * pacer.limitBytesPerSecond()) / mebibyte;
       if (allowed < offered) this.heldTicks++;
       sizes.writtenBytes += (Math.min(offered, allowed) * mebibyte) / ticksPerSecond;
@@ -57,6 +65,7 @@ class Store {
       pacer.update(
         { ...sizes, deletedRecordCount: 0, hasGarbage: this.debtBytes > 1, obstacle },
         ++this.ticks * tickMs,
+        backupSeconds !== undefined,
       );
     }
     return this;
@@ -88,6 +97,13 @@ describe('history is no larger after ten times as many writes', () => {
 test('saturating writers get all that the collector deletes', () => {
   const { sizes } = new Store(10).run(1_000, { offered: 30, compactsEverySeconds: 5 });
   expect(sizes.writtenBytes).toBeGreaterThan(0.99 * 1_000 * 10 * mebibyte);
+});
+
+test.each([5, 9.9, 30])('repeated backups go on and do not add up while %d MiB a second are offered', (offered) => {
+  const store = new Store(10).run(3_000, { offered, compactsEverySeconds: 1, backupSeconds: 20 });
+  // The history of one backup, the retained history and the allowance.
+  expect(store.peakBytes / mebibyte).toBeLessThan(offered * (20 + 2) + 4 * 16);
+  expect(store.backupCount).toBeGreaterThan(10);
 });
 
 describe('no write is held back', () => {

@@ -43,8 +43,8 @@ export class GcPacer {
   /** It does not shrink during a pass, because the excess would then exceed it many times at once. */
   private allowanceBytes: number;
   private viewCount = 0;
-  /** The compacted bytes when a view was last open. */
-  private blockedThroughBytes = 0;
+  /** The debt has exceeded the smallest allowance during a view, and ever since. */
+  private isCatchingUp = false;
   /** How long the collector has deleted nothing, although no view was open. */
   private stuckMs: Millis = 0;
   /** How long the reclaimer has delayed the collector without a break. */
@@ -67,12 +67,9 @@ export class GcPacer {
     return this.isBehind || this.owesForViews ? 'behind' : 'none';
   }
 
-  /** Whether more than the smallest allowance is left of the debt that views have blocked. A stuck collector owes nothing. */
+  /** Whether the collector has yet to catch up after a view. A stuck collector owes nothing. */
   get owesForViews(): boolean {
-    return (
-      this.stuckMs < 1_000 * allowanceSecondsMax &&
-      this.blockedThroughBytes - this.deletedBytes > this.allowanceBytesMin
-    );
+    return this.isCatchingUp && this.stuckMs < 1_000 * allowanceSecondsMax;
   }
 
   /**
@@ -86,7 +83,8 @@ export class GcPacer {
     return (this.writerShare * bytesPerSecond) / (ratio * ratio);
   }
 
-  update(sample: GcSample, nowMs: Millis): void {
+  /** While a backup waits, writers get only their share of the deletions, so that its wait ends. */
+  update(sample: GcSample, nowMs: Millis, isBackupWaiting: boolean = false): void {
     const { last, lastMs } = this;
     this.last = sample;
     this.lastMs = nowMs;
@@ -98,16 +96,18 @@ export class GcPacer {
     this.stuckMs =
       deletedBytes > 0 || sample.obstacle === 'view' || !last.hasGarbage ? 0 : this.stuckMs + nowMs - lastMs;
     if (!sample.hasGarbage) return this.endPass();
-    if (sample.obstacle === 'view') this.blockedThroughBytes = sample.compactedBytes;
+    this.isCatchingUp = this.debtBytes > this.allowanceBytesMin && (this.isCatchingUp || sample.obstacle === 'view');
+    const mustGainGround = isBackupWaiting && this.owesForViews;
     this.isBehind ||= last.hasGarbage && sample.compactedBytes > last.compactedBytes;
     if (last.obstacle === 'view' && sample.obstacle !== 'view') this.onViewsClosed();
-    if (this.isLosingGround && last.obstacle !== 'view') {
+    if ((this.isLosingGround || mustGainGround) && last.obstacle !== 'view') {
       const writtenBytes = sample.writtenBytes - last.writtenBytes;
       this.excessBytes = Math.max(0, this.excessBytes + writtenBytes - this.writerShare * deletedBytes);
       const earnedBytes = this.rate.bytesPerSecond * Math.max(1, this.delayedMs / 1_000);
       this.allowanceBytes = Math.min(allowanceBytesMax, Math.max(this.allowanceBytes, earnedBytes));
     }
     if (sample.compactedBytes > last.compactedBytes || !last.hasGarbage) this.onCompaction(sample.obstacle);
+    if (!this.isLosingGround && !mustGainGround) this.excessBytes = 0;
   }
 
   /** A new leader applies its backlog without a pause. Its writers must not wait for that afterwards. */
@@ -130,7 +130,6 @@ export class GcPacer {
     // What accumulates during the first view of a pass counts as one large compaction.
     if (obstacle === 'view' && this.viewCount === 0) return;
     this.isLosingGround = this.debtBytes > this.lowestDebtBytes;
-    if (!this.isLosingGround) this.excessBytes = 0;
     this.lowestDebtBytes = Math.min(this.lowestDebtBytes, this.debtBytes);
   }
 
@@ -140,8 +139,8 @@ export class GcPacer {
 
   private endPass(): void {
     this.lowestDebtBytes = Infinity;
-    this.isBehind = this.isLosingGround = false;
-    this.excessBytes = this.viewCount = this.blockedThroughBytes = 0;
+    this.isBehind = this.isLosingGround = this.isCatchingUp = false;
+    this.excessBytes = this.viewCount = 0;
     this.allowanceBytes = this.allowanceBytesMin;
   }
 }

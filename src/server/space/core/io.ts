@@ -87,6 +87,7 @@ export interface SpaceSample {
   readonly gc: GcSample;
   /** A running or interrupted snapshot keeps compacted history. */
   readonly isSendingSnapshot: boolean;
+  readonly isBackupWaiting: boolean;
   /** Set in the step after each measurement. */
   readonly disk: DiskSample | undefined;
   storeBytes(): number;

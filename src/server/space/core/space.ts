@@ -45,7 +45,7 @@ export class Space {
     const { nowMs, isHeartbeat, role, log, disk: measured } = sample;
     const events: NodeEvent[] = [];
     const toLeader: SpaceFrame[] = [];
-    gc.update(sample.gc, nowMs);
+    gc.update(sample.gc, nowMs, sample.isBackupWaiting);
     if (role === 'newLeader') gc.forgiveBacklog();
     if (measured !== undefined) this.recordDisk(sample, measured, toLeader, events);
     if (isHeartbeat) {
