@@ -3,6 +3,7 @@
 
 import { asBuffer } from '../base/bytes.js';
 import type { SavedState } from '../kv/backup/state.js';
+import { longTtlFormatVersion } from './frames.js';
 
 /** The origin of a backup and the state that it captures. */
 export interface BackupHeader extends SavedState {
@@ -90,10 +91,18 @@ const fieldNames = Object.keys(fieldValidators) as (keyof BackupHeader)[];
 
 /** The lowest format version that can hold the backup. */
 export function requiredFormatVersion(header: BackupHeader): number {
+  // An older release would ignore these leases, and drop their keys.
+  if (hasLongTtlLeases(header)) return longTtlFormatVersion;
   // An older release would ignore the `salvage` field, and restore an incomplete backup as if it were
   // complete.
   if (header.salvage !== undefined) return 3;
   return header.hasLargeValues === true || header.accessItems !== undefined ? 2 : 1;
+}
+
+/** Whether a record of `longLeases` is of a TTL lease. kv/backup/ttl-leases.ts has their layout. */
+function hasLongTtlLeases({ longLeases = '' }: BackupHeader): boolean {
+  const [recordBytes, kindOffset] = [21, 19];
+  return Buffer.from(longLeases, 'base64').some((byte, at) => at % recordBytes === kindOffset && byte === 1);
 }
 
 /** Always writes the properties in the order of `fieldValidators`. */

@@ -165,7 +165,7 @@ export interface Keys {
   getTtl(key: BytesLike, options?: CallOptions): Promise<KeyTtl | undefined>;
 
   /**
-   * Gives a key a TTL of 1,000 ms to 30 days from now or, with `null`, makes it permanent. The key keeps its value and
+   * Gives a key a TTL of up to 400 days from now or, with `null`, makes it permanent. The key keeps its value and
    * leaves its lease, if it had one. This is a write: the key gets a new revision, and watches see a put. Returns
    * `undefined` if the key does not exist.
    *
@@ -295,13 +295,14 @@ export interface Transactions {
    * Adds the integer `by` (default 1) to a counter stored as decimal text, exactly once. A missing key counts
    * as 0. The server does the addition, so concurrent increments never conflict.
    *
-   * Fails with INVALID_ARGUMENT if the current value or the result is not an integer of at most 18 digits,
-   * and as `txn` does.
+   * Fails with CONFLICT if the result would be outside `min` and `max`, with INVALID_ARGUMENT if the current value or
+   * the result is not an integer of at most 18 digits, and as `txn` does.
    *
    * @example
    * ```ts
    * const { value } = await kv.increment('visits');
    * const { value: thisMinute } = await kv.increment('requests/ada', 1, { ttlMs: 60_000 });
+   * const { value: seat } = await kv.increment('seats/taken', 1, { max: 120 });
    * ```
    */
   increment(key: BytesLike, by?: number | bigint, options?: IncrementOptions): Promise<IncrementResult>;

@@ -77,6 +77,7 @@ export type {
   GetResult,
   Guard,
   HistoryOptions,
+  IncrementBounds,
   IncrementOptions,
   KeyTtl,
   LeaderOptions,

@@ -156,11 +156,22 @@ export interface WriteOptions extends CallOptions {
   readonly guard?: Guard | null;
 }
 
+/**
+ * The inclusive bounds of an increment's result, as integers of up to 18 digits. If the result would be outside them,
+ * the whole call changes nothing, and fails with CONFLICT and `details.unmet` set. They need format level 14.
+ */
+export interface IncrementBounds {
+  /** The lowest allowed result. Default: none. */
+  readonly min?: number | bigint;
+  /** The highest allowed result. Default: none. */
+  readonly max?: number | bigint;
+}
+
 /** Options of `increment`. */
-export interface IncrementOptions extends WriteOptions {
+export interface IncrementOptions extends WriteOptions, IncrementBounds {
   /**
    * If this call creates the counter, it is deleted after this time, as with `put`. Later increments do not extend the
-   * time, and an existing counter keeps its lease or lack of one. 1,000 ms to 30 days.
+   * time, and an existing counter keeps its lease or lack of one. At most 400 days.
    */
   readonly ttlMs?: number | undefined;
   /** Also return the entry before the write. Default false. */
@@ -199,7 +210,7 @@ export interface PutOptions extends WriteOptions {
   readonly lease?: LeaseLike | undefined;
   /**
    * Delete the key this long after the write. Deletion may be late by 5% plus a few seconds. With three or more voters,
-   * the time of an outage counts too. Above 0 and at most 2,592,000,000 (30 days); it is rounded up to at least a second.
+   * the time of an outage counts too. Above 0 and at most 34,560,000,000 (400 days); it is rounded up to at least a second.
    * Cannot be combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
@@ -579,10 +590,10 @@ export const optionNames = {
   countWithRevision: fieldNames<CountOptions>({ ...rangeSelectionNames, ...readOptionNames }),
   txn: fieldNames<WriteOptions>(writeOptionNames),
   batch: fieldNames<WriteOptions>(writeOptionNames),
-  increment: fieldNames<IncrementOptions>({ previous: true, ttlMs: true, ...writeOptionNames }),
+  increment: fieldNames<IncrementOptions>({ previous: true, ttlMs: true, min: true, max: true, ...writeOptionNames }),
   transact: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
   transactWithRevision: fieldNames<TransactOptions>({ attemptsMax: true, ...writeOptionNames }),
-  scopeIncrement: fieldNames<Pick<IncrementOptions, 'ttlMs'>>({ ttlMs: true }),
+  scopeIncrement: fieldNames<Pick<IncrementOptions, 'ttlMs' | 'min' | 'max'>>({ ttlMs: true, min: true, max: true }),
   scopePut: fieldNames<Pick<PutOptions, 'lease' | 'ttlMs' | 'keepLease'>>({
     lease: true,
     ttlMs: true,

@@ -184,13 +184,33 @@ export interface RangeStep extends KeySpan {
  * otherwise. If the update is impossible (mutations.ts), the whole transaction has no effect. The key keeps
  * its lease.
  */
-export interface MutateStep {
+export interface MutateStep extends CounterBounds {
   readonly kind: 'mutate';
   readonly key: ByteString;
   readonly how: 'increment' | 'min' | 'max' | 'append';
   readonly operand: Uint8Array;
   /** The lease of the key if this step creates it. */
   readonly leaseId?: LeaseId;
+}
+
+/**
+ * The inclusive bounds of an increment's result, of up to 18 digits. If the result is outside them, the whole
+ * transaction has no effect, and its result is CONFLICT.
+ */
+export interface CounterBounds {
+  readonly min?: bigint;
+  readonly max?: bigint;
+}
+
+/** The largest number of 18 digits, which limits a counter in both directions. */
+export const counterMax = 10n ** 18n - 1n;
+
+export function hasBounds({ min, max }: CounterBounds): boolean {
+  return min !== undefined || max !== undefined;
+}
+
+export function isWithinBounds(value: bigint, { min = value, max = value }: CounterBounds): boolean {
+  return value >= min && value <= max;
 }
 
 /** Creates a unique sequential key: the prefix followed by the position of the write (sequential-keys.ts). */
@@ -301,13 +321,21 @@ export interface GrantLeaseOperation {
   /** The result is CONFLICT if a lease with this id exists. */
   readonly leaseId: LeaseId;
   readonly ttlMs: number;
-  /** Every principal may use the lease, and its TTL may reach `kvLimits.sharedLeaseTtlMsMax`. */
+  /** Every principal may use the lease. */
   readonly shared?: true;
   /**
    * Marks a TTL lease, which holds keys with a TTL. They are data, so backups and mirrors keep them. An ordinary lease
    * holds the keys of a running process, such as its locks. A TTL lease cannot be `shared`.
    */
   readonly holdsTtlKeys?: true;
+}
+
+/** The longest TTL of a lease of this kind. */
+export function leaseTtlLimitMs({
+  shared,
+  holdsTtlKeys,
+}: Pick<GrantLeaseOperation, 'shared' | 'holdsTtlKeys'>): number {
+  return shared === true || holdsTtlKeys === true ? kvLimits.longLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
 }
 
 /** Renews each of these leases that exists. The result counts the renewed leases. */
@@ -613,7 +641,13 @@ export const kvLimits = {
   /** The bounds of a lease's TTL, in cluster time. */
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,
-  sharedLeaseTtlMsMax: 9_000_000_000_000,
+  /**
+   * Replaces `leaseTtlMsMax` for shared leases, as in etcd, and from the format level `longTtl` on for TTL leases, which
+   * hold the copies of their keys.
+   */
+  longLeaseTtlMsMax: 9_000_000_000_000,
+  /** The longest TTL that a caller may give a key. Its lease is rounded up, and so can be longer. */
+  keyTtlMsMax: 400 * 24 * 3_600_000,
   leasesMax: 100_000,
   /**
    * The number of keys on one lease, and their total bytes. They are limited because they are deleted

@@ -7,7 +7,6 @@
 
 import { KvorumError, type CompareOptions, type Kvorum, type TransactionResult } from '../client/index.js';
 import { estimateBytes } from './backlog.js';
-import { LongLeases, needsLongLease } from './long-leases.js';
 import { toWriteStep, type MirrorWrite } from './mirrored-keys.js';
 import type { MirrorEnv, OutageRetrier } from './outages.js';
 import { revisionMarginMin } from '../kv/revision-gaps.js';
@@ -51,14 +50,12 @@ export class MirrorTarget {
   private readonly pendingSteps: PendingStep[] = [];
   private pendingStepsLimit = 1;
   private readonly transferTime = new TransferTime();
-  private readonly longLeases: LongLeases;
 
   constructor(client: Kvorum, retrier: OutageRetrier, env: MirrorEnv, signal: AbortSignal) {
     this.env = env;
     this.client = client;
     this.retrier = retrier;
     this.signal = signal;
-    this.longLeases = new LongLeases(client);
   }
 
   /** Reads the record. Later writes fail if another client has changed it. */
@@ -203,29 +200,13 @@ export class MirrorTarget {
         if ('modRevision' in condition && condition.modRevision !== (entry?.modRevision ?? 0))
           return { succeeded: false, revision };
       }
-      // Other steps are sent without an await, so that they keep their order.
-      const isLong = (write: MirrorWrite): boolean =>
-        'expiresAtMs' in write && needsLongLease(write.expiresAtMs - env.nowMs());
-      const leased = writes.some(isLong) ? await this.attachLongLeases(writes) : writes;
       wasSent = true;
       return this.transferTime.measure(estimateBytes(writes), env, (shortestTtlMs) => {
         const nowMs = env.nowMs();
-        const success = leased.map((write) => toWriteStep(write, nowMs, shortestTtlMs));
+        const success = writes.map((write) => toWriteStep(write, nowMs, shortestTtlMs));
         return client.txn({ compare: [condition], success }, { signal });
       });
     });
-  }
-
-  private async attachLongLeases(writes: readonly MirrorWrite[]): Promise<MirrorWrite[]> {
-    const leased: MirrorWrite[] = [];
-    for (const write of writes) {
-      const nowMs = this.env.nowMs();
-      if ('expiresAtMs' in write && needsLongLease(write.expiresAtMs - nowMs)) {
-        const lease = await this.longLeases.leaseFor(write.expiresAtMs, nowMs, { signal: this.signal });
-        leased.push({ put: write.put, value: write.value, lease });
-      } else leased.push(write);
-    }
-    return leased;
   }
 
   private fetchRecord(): ReturnType<Kvorum['get']> {

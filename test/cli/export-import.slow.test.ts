@@ -9,9 +9,9 @@ import { exportEntries } from '../../src/cli/backups/export.js';
 import { exportFromBackup } from '../../src/cli/backups/export-backup.js';
 import { importEntries } from '../../src/cli/backups/import.js';
 import type { WriteCondition } from '../../src/cli/backups/import-decision.js';
-import { copyCalls } from '../../src/client/copy-calls.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { testCluster } from '../../src/testing/index.js';
+import { grantEtcdLease } from '../etcd-lease.js';
 
 const dayMs = 86_400_000;
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-export-'));
@@ -51,7 +51,7 @@ test.each(['cluster', 'backup'])('keys from a %s keep their deadlines, and locks
   await using from = await testCluster({ nodes: 1, seed: 1 });
   await using to = await testCluster({ nodes: 1, seed: 2 });
   const [source, target] = [from.client(), to.client()];
-  const grant = (ttlMs: number): Promise<number> => source[copyCalls]().grantSharedLease(ttlMs, {});
+  const grant = (ttlMs: number): Promise<number> => grantEtcdLease(source, ttlMs);
   await source.put('cart', '1', { ttlMs: 8 * dayMs });
   await source.put('code', '1', { ttlMs: 60_000 });
   await source.put('etcd', '1', { lease: await grant(5 * dayMs) });
@@ -68,10 +68,33 @@ test.each(['cluster', 'backup'])('keys from a %s keep their deadlines, and locks
   );
   now.mockReturnValue(Date.now() + 2 * dayMs);
   await importAll(target);
-  expect(await keysOf(target)).toEqual(['cart=1 6', 'etcd=1 3', 'user=1', expect.stringMatching(/^year=1 36[34]$/)]);
+  expect(await keysOf(target)).toEqual([
+    'cart=1 6',
+    'etcd=1 3',
+    'user=1',
+    expect.stringMatching(/^year=1 3(6[3-9]|7\d)$/),
+  ]);
   const { revision } = await target.getWithRevision('any');
   await importAll(target);
   expect((await target.getWithRevision('any')).revision).toBe(revision);
+});
+
+test.each(['cluster', 'backup'])('an import from a %s does not shorten the longest deadlines', async (origin) => {
+  await using from = await testCluster({ nodes: 1, seed: 1 });
+  await using to = await testCluster({ nodes: 1, seed: 2 });
+  const [source, target] = [from.client(), to.client()];
+  await source.put('cookie', '1', { ttlMs: 400 * dayMs });
+  await source.put('decade', '1', { lease: await grantEtcdLease(source, 3_650 * dayMs) });
+  vi.spyOn(Date, 'now').mockReturnValue(Math.round(source.clock.wallMs()));
+  const backup = join(directory, 'long.backup');
+  await writeFile(backup, await source.backup());
+  await (origin === 'cluster' ? exportAll(source) : exportFromBackup(backup, {}, {}, options, options.signal));
+  await importAll(target);
+  for (const key of ['cookie', 'decade']) {
+    const ratio = ((await target.getTtl(key))?.remainingMs ?? 0) / ((await source.getTtl(key))?.remainingMs ?? 0);
+    expect(ratio).toBeGreaterThanOrEqual(1);
+    expect(ratio).toBeLessThan(1.05);
+  }
 });
 
 test('an import writes edited and missing keys, and a changed key only on request', async () => {
@@ -104,7 +127,7 @@ test('an equal revision in another cluster does not make a key unchanged', async
 test('an edited key keeps its etcd lease, and only --overwrite shortens a deadline', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const kv = cluster.client();
-  const lease = await kv[copyCalls]().grantSharedLease(9 * dayMs, {});
+  const lease = await grantEtcdLease(kv, 9 * dayMs);
   await kv.put('a', 'old', { lease });
   await exportAll(kv);
   edit(/"old","expiresAt":"[^"]+"/, `"new","expiresAt":"${new Date(Date.now() + 2 * dayMs).toISOString()}"`);

@@ -1,14 +1,14 @@
 // A mirror copies keys on long etcd leases, and shortens no deadline. The two clusters have separate virtual clocks.
 
 import { expect, test } from 'vitest';
-import { copyCalls } from '../../src/client/copy-calls.js';
-import type { Kvorum, KvorumClient } from '../../src/client/index.js';
+import type { Kvorum } from '../../src/client/index.js';
+import { grantEtcdLease } from '../etcd-lease.js';
 import { Pair } from './mirror-pair.js';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 
 async function putOnEtcdLease(kv: Kvorum, key: string, ttlMs: number): Promise<number> {
-  const lease = await (kv as KvorumClient)[copyCalls]().grantSharedLease(ttlMs, {});
+  const lease = await grantEtcdLease(kv, ttlMs);
   await kv.put(key, '1', { lease });
   return lease;
 }
@@ -32,7 +32,24 @@ test('long etcd leases are copied with their time left, and other leases are not
   expect(await pair.mirror({ switchOver: true, quietMs: 0 }).ended).toBeUndefined();
   const { year = 0, ...others } = await timesLeft(target);
   expect(others).toEqual({ cart: 10 });
-  expect(Math.floor(((year + 1) * minuteMs) / dayMs)).toBeOneOf([365, 366]);
+  expect((year + 1) * minuteMs).toBeGreaterThanOrEqual(365 * dayMs);
+  expect(year * minuteMs).toBeLessThan(365 * 1.05 * dayMs);
+});
+
+test('the longest deadlines are not shortened, and rewriting their keys takes no more leases', async () => {
+  await using pair = await Pair.start();
+  const { source, target } = pair;
+  await source.put('k/cookie', '1', { ttlMs: 400 * dayMs });
+  const lease = await putOnEtcdLease(source, 'k/decade', 3_650 * dayMs);
+  await pair.bring();
+  for (let round = 0; round < 5; round++)
+    await source.batch(Array.from({ length: 500 }, (_, at) => ({ put: `k/many/${at}`, value: `${round}`, lease })));
+  expect(await pair.mirror({ switchOver: true, quietMs: 0 }).ended).toBeUndefined();
+  for (const key of ['k/cookie', 'k/decade', 'k/many/0']) {
+    const [original, copy] = [await source.getTtl(key), await target.getTtl(key)];
+    expect(copy?.remainingMs).toBeGreaterThanOrEqual(original?.remainingMs ?? Infinity);
+  }
+  expect((await target.leases()).filter(({ ttlMs }) => ttlMs > 1_000 * dayMs)).toHaveLength(1);
 });
 
 test('a running mirror follows a renewal before the copy expires', async () => {

@@ -54,12 +54,16 @@ test('keys and compared values are text, and amounts and revisions are numbers',
     compare:
       - { key: 007, value: { '!=': 1.0 }, version: { '>': 2 } }
     success:
-      - { increment: 1, by: 9007199254740993 }
+      - { increment: 1, by: 9007199254740993, min: 0, max: 9007199254740995 }
       - { max: 2, value: 5 }
       - delete: { prefix: 2024 }`;
   expect(parse(text)).toEqual({
     compare: [{ key: '007', value: { '!=': '1.0' }, version: { '>': 2 } }],
-    success: [{ increment: '1', by: 9007199254740993n }, { max: '2', value: 5 }, { delete: { prefix: '2024' } }],
+    success: [
+      { increment: '1', by: 9007199254740993n, min: 0, max: 9007199254740995n },
+      { max: '2', value: 5 },
+      { delete: { prefix: '2024' } },
+    ],
   });
 });
 
@@ -107,7 +111,7 @@ describe('JSON', () => {
         },
         { "put": "b", "value": true /* until March */ },
         { "put": "c", "value": { "value": [1.10, null], "url": "a // b" } },
-        { "increment": "d", "by": 9007199254740993 }, { "max": "e", "value": 5 }, { "delete": { "prefix": 2024 } },
+        { "increment": "d", "by": 9007199254740993, "min": 0, "max": 5 }, { "max": "e", "value": 5 }, { "delete": { "prefix": 2024 } },
       ] }`;
     expect(parseJson(text, name)).toEqual({
       compare: [{ key: '7', value: { '!=': '1.0' }, version: { '>': 2 } }],
@@ -115,7 +119,11 @@ describe('JSON', () => {
         { put: 'a', value: '25' },
         { put: 'b', value: 'true' },
         { put: 'c', value: '{"value":[1.10,null],"url":"a // b"}' },
-        ...[{ increment: 'd', by: 9007199254740993n }, { max: 'e', value: 5 }, { delete: { prefix: '2024' } }],
+        ...[
+          { increment: 'd', by: 9007199254740993n, min: 0, max: 5 },
+          { max: 'e', value: 5 },
+          { delete: { prefix: '2024' } },
+        ],
       ],
     });
   });

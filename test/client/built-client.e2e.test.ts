@@ -36,7 +36,7 @@ test('the examples of docs/guides/transactions.md run as one program with the ex
   const [orders = '', ...others] = await runExamples('guides/transactions.md');
   // Any two of the three orders may succeed.
   expect(orders.match(/true/g)).toHaveLength(2);
-  expect(others).toEqual(['0 2', 'true 4', 'false users/42 1', '2 true', '6', '24 7']);
+  expect(others).toEqual(['0 2', 'true 4', 'false users/42 1', '2 true', '6', '24 7', 'CONFLICT true']);
 });
 
 test('the examples of docs/guides/history.md run as one program with the expected output', async () => {

@@ -38,6 +38,8 @@ test('the limits of the store are the ones that the client checks', () => {
     valueBytesMax: kvLimits.valueBytesMax,
     leaseTtlMsMin: kvLimits.leaseTtlMsMin,
     leaseTtlMsMax: kvLimits.leaseTtlMsMax,
+    longLeaseTtlMsMax: kvLimits.longLeaseTtlMsMax,
+    keyTtlMsMax: kvLimits.keyTtlMsMax,
     leaseKeysMax: kvLimits.leaseKeysMax,
     keptLeasesMax: kvLimits.keptLeasesMax,
     transactionSinceMax: kvLimits.transactionSinceMax,

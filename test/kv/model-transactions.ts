@@ -29,7 +29,7 @@ export interface ModelTransaction {
   readonly results: readonly ModelStepResult[];
   /** The first invalid step, which rejects the whole transaction. */
   readonly refusal?: {
-    readonly code: 'INVALID_ARGUMENT' | 'LEASE_NOT_FOUND' | 'DENIED' | 'COMPACTED' | 'FUTURE_REVISION';
+    readonly code: 'INVALID_ARGUMENT' | 'CONFLICT' | 'LEASE_NOT_FOUND' | 'DENIED' | 'COMPACTED' | 'FUTURE_REVISION';
     readonly step: number;
   };
 }
@@ -67,8 +67,9 @@ export function runTransaction(
       }
       if (step.kind === 'mutate' && mutate(step, before.get(step.key)) === undefined) {
         refusal = { code: 'INVALID_ARGUMENT', step: steps.length };
-      }
-      if (step.kind === 'put' && (step.keepValue ?? step.keepLease) === true && !before.has(step.key)) {
+      } else if (step.kind === 'mutate' && leavesBounds(step, before.get(step.key))) {
+        refusal = { code: 'CONFLICT', step: steps.length };
+      } else if (step.kind === 'put' && (step.keepValue ?? step.keepLease) === true && !before.has(step.key)) {
         refusal = { code: 'INVALID_ARGUMENT', step: steps.length };
       } else if ('leaseId' in step && step.leaseId !== undefined && !(step.kind === 'mutate' && before.has(step.key))) {
         const lease = past.leases.get(step.leaseId);
@@ -153,6 +154,11 @@ function mutate({ how, operand }: MutateStep, current: KeyRecord | undefined): U
   if (current === undefined) return operand;
   const [a, b] = [Number(old), Number(given)];
   return Buffer.from(String(how === 'increment' ? a + b : Math[how](a, b)));
+}
+
+function leavesBounds(step: MutateStep, current: KeyRecord | undefined): boolean {
+  const result = Number(Buffer.from(mutate(step, current) ?? []).toString('latin1'));
+  return result < Number(step.min ?? -Infinity) || result > Number(step.max ?? Infinity);
 }
 
 function evaluate(compare: Compare, records: Records, { lastWrites, compactedRevision }: ModelHistory): boolean {
@@ -243,6 +249,18 @@ export function transactionOf(
         how: fc.constantFrom('increment' as const, 'min' as const, 'max' as const, 'append' as const),
         operand: digits,
       }),
+      fc.record(
+        {
+          kind: fc.constant('mutate' as const),
+          key: leasedKey,
+          how: fc.constant('increment' as const),
+          operand: digits,
+          min: fc.bigInt(-3n, 3n),
+          max: fc.bigInt(-1n, 9n),
+          leaseId,
+        },
+        { requiredKeys: ['kind', 'key', 'how', 'operand'] },
+      ),
       fc.record({ kind: fc.constant('putStamped' as const), prefix: fc.constantFrom('b', 's/'), value }),
       fc.record({ kind: fc.constant('putStamped' as const), prefix: fc.constant('s/'), value, leaseId }),
       span.map((one) => ({ kind: 'deleteRange' as const, ...one })),

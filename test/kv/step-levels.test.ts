@@ -1,7 +1,7 @@
 // Every transaction step and mutation keeps its released format level, on the leader and on its followers.
 
 import { expect, test } from 'vitest';
-import type { TransactionOperation, TransactionStep } from '../../src/kv/commands.js';
+import { counterMax, kvLimits, type TransactionOperation, type TransactionStep } from '../../src/kv/commands.js';
 import {
   commandLevels,
   currentFormatSupport,
@@ -9,7 +9,7 @@ import {
   stepLevels,
   type StepName,
 } from '../../src/kv/format-level.js';
-import { encodeCommand } from '../../src/wire/commands/command-codec.js';
+import { decodeCommand, encodeCommand } from '../../src/wire/commands/command-codec.js';
 import { checkEntryPayload } from '../../src/wire/commands/entry-check.js';
 import { encodeEntryPayload } from '../../src/wire/commands/entry-codec.js';
 import { bytes, command } from './helpers.js';
@@ -35,6 +35,33 @@ const examples: Record<StepName, [level: number, step: TransactionStep]> = {
   append: [2, { kind: 'mutate', how: 'append', key, operand: value }],
   readable: [9, { kind: 'readable', revision: 1 }],
 };
+
+const increment = { kind: 'mutate', how: 'increment', key, operand: value } as const;
+const ttlLease = { kind: 'grantLease', leaseId: 1, holdsTtlKeys: true } as const;
+
+test.each([
+  ['a min', 14, transaction(transaction({ ...increment, min: -counterMax }))],
+  ['a max', 14, transaction({ ...increment, max: counterMax })],
+  ['both bounds and a lease', 14, transaction({ ...increment, leaseId: 7, min: 1n, max: 2n }, increment)],
+  ['a TTL of 30 days', 11, { ...ttlLease, ttlMs: kvLimits.leaseTtlMsMax }],
+  ['a longer TTL', 14, { ...ttlLease, ttlMs: kvLimits.leaseTtlMsMax + 1 }],
+])('an operation with %s needs format level %i', (_name, level, operation) => {
+  expect(commandLevels[findNewestFeature({ operation })]).toBe(level);
+  const bytes = encodeCommand(command(operation, 1));
+  expect(encodeCommand(decodeCommand(bytes))).toEqual(bytes);
+  const entryAt = (entryLevel: number): Uint8Array =>
+    encodeEntryPayload({ clusterTimeMs: 0, wallTimeMs: 0 }, entryLevel, [bytes]);
+  expect(() => checkEntryPayload(entryAt(level - 1), currentFormatSupport)).toThrow(`needs format level ${level}`);
+  expect(() => checkEntryPayload(entryAt(level), currentFormatSupport)).not.toThrow();
+});
+
+test.each([
+  [{ ...increment, max: counterMax + 1n }, 'more than 18 digits'],
+  [{ ...increment, min: -counterMax - 1n }, 'more than 18 digits'],
+  [{ ...increment, how: 'append', max: 1n } as const, 'invalid flags'],
+])('an invalid bound is malformed: %#', (step, message) => {
+  expect(() => decodeCommand(encodeCommand(command(transaction(step), 1)))).toThrow(message);
+});
 
 test.each(Object.keys(stepLevels) as StepName[])('a nested %s step needs its format level', (name) => {
   const [level, step] = examples[name];

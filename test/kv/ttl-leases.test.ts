@@ -175,7 +175,7 @@ describe('a restore', () => {
 });
 
 describe('the leases in a backup', () => {
-  const { leaseTtlMsMax: ttlMs, sharedLeaseTtlMsMax: longMs } = kvLimits;
+  const { leaseTtlMsMax: ttlMs, longLeaseTtlMsMax: longMs } = kvLimits;
   const lease = { id: Number.MAX_SAFE_INTEGER, holdsTtlKeys: true, ttlMs, remainingMs: ttlMs };
   const long = { id: 7, holdsTtlKeys: false, ttlMs: longMs, remainingMs: longMs };
   const { ttlLeases = '' } = encodeLeases([{ ...lease, ttlMs: 1_000, remainingMs: 1_000 }]);
@@ -194,13 +194,17 @@ describe('the leases in a backup', () => {
   test.each([
     ['ttlLeases', ttlLeases.repeat(kvLimits.leasesMax), 1],
     ['longLeases', encodeLeases([long]).longLeases?.repeat(70_000), 1],
+    ['longLeases', encodeLeases([long, { ...lease, ttlMs: ttlMs + 1 }]).longLeases, 5],
     ['longLeases', encodeLeases([long]).longLeases?.repeat(kvLimits.leasesMax + kvLimits.reservedLeases), 5],
-  ])('fit into the header, which needs a new version only if it is large: %s %#', (field, text, version) => {
-    const full = { ...header, [field]: text };
-    const bytes = Buffer.from(new BackupEncoder().encodePreamble(full));
-    expect(bytes.readUInt32BE(8)).toBe(version);
-    expect([...new BackupDecoder().push(bytes)]).toEqual([{ kind: 'header', header: full }]);
-  });
+  ])(
+    'fit into the header, which needs a new version only if it is large or has a long TTL lease: %s %#',
+    (field, text, version) => {
+      const full = { ...header, [field]: text };
+      const bytes = Buffer.from(new BackupEncoder().encodePreamble(full));
+      expect(bytes.readUInt32BE(8)).toBe(version);
+      expect([...new BackupDecoder().push(bytes)]).toEqual([{ kind: 'header', header: full }]);
+    },
+  );
 
   test.each([
     ['truncated', { ttlLeases: ttlLeases.slice(4) }],

@@ -170,6 +170,12 @@ describe('counters', () => {
     expect(found(one, failed, txn('r', [20, 30], [number(2)]))).toEqual(['appliedTwice']);
   });
 
+  it('stay within the max of an increment', () => {
+    const second = (max: number) => txn('b', [20, 30], [{ op: 'increment', k: 'n', max }, number(2)]);
+    expect(found(one, second(2))).toEqual([]);
+    expect(found(one, second(1))).toEqual(['counterBound']);
+  });
+
   it('give each increment a number of its own, in the order of time', () => {
     expect(found(one, txn('b', [0, 10], [increment, number(2)]))).toEqual([]);
     expect(found(one, txn('b', [0, 10], [increment, number(1)]))).toEqual(['acknowledgedWriteLost']);

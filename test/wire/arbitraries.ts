@@ -725,7 +725,7 @@ const operation: fc.Arbitrary<ClientOperation> = fc.oneof(
     positive.map((leaseId): ClientOperation => ({
       kind: 'grantLease',
       leaseId,
-      ttlMs: kvLimits.sharedLeaseTtlMsMax,
+      ttlMs: kvLimits.longLeaseTtlMsMax,
       shared: true,
     })),
     fc.constant<ClientOperation>({ kind: 'beginRevisions' }),

@@ -6,7 +6,7 @@ import { countOf } from '../../base/plural.js';
 import { copyCalls } from '../../client/copy-calls.js';
 import { storeLimits } from '../../client/engine/limits.js';
 import { KvorumError, type CallOptions, type Entry, type KvorumClient } from '../../client/index.js';
-import { LongLeases, needsLongLease } from '../../mirror/long-leases.js';
+import { allowLongTtl } from '../../client/leases/copied-ttl.js';
 import { clusterTagOf, type NumberedLine } from '../import/entry-lines.js';
 import { printMessage } from '../terminal/output.js';
 import { decideImport, type ImportDecision, type WriteCondition } from './import-decision.js';
@@ -47,14 +47,12 @@ export class ImportWriter {
   readonly #options: ImportWriterOptions;
   readonly #callOptions: CallOptions;
   readonly #indexes: ImportIndexes;
-  readonly #longLeases: LongLeases;
 
   constructor(client: KvorumClient, options: ImportWriterOptions) {
     this.#client = client;
     this.#options = options;
     this.#callOptions = { timeoutMs: options.timeoutMs, signal: options.signal };
     this.#indexes = new ImportIndexes(client, options.invalidateIndexes === true, options);
-    this.#longLeases = new LongLeases(client);
   }
 
   /** Refuses the import before its first write, if it would change a record of an indexed collection. */
@@ -109,7 +107,7 @@ export class ImportWriter {
         if (decision.kind !== 'written') continue;
         const { lease, expiresAtMs } = decision;
         if (lease !== undefined) tx.put(key, value, { lease });
-        else tx.put(key, value, expiresAtMs === undefined ? {} : await this.#expiryFor(expiresAtMs));
+        else tx.put(key, value, expiresAtMs === undefined ? {} : { ttlMs: ttlUntil(expiresAtMs) });
         writtenKeys.push(key);
       }
       for (const key of this.#indexes.allow(writtenKeys)) tx.delete(key);
@@ -131,13 +129,10 @@ export class ImportWriter {
       return [line, decideImport(line, { entry, deadline: entry && deadlines.get(entry.leaseId) }, context)];
     });
   }
+}
 
-  async #expiryFor(expiresAtMs: number): Promise<{ ttlMs: number } | { lease: number }> {
-    const nowMs = Date.now();
-    const ttlMs = Math.max(storeLimits.leaseTtlMsMin, Math.ceil(expiresAtMs - nowMs));
-    if (!needsLongLease(ttlMs)) return { ttlMs };
-    return { lease: await this.#longLeases.leaseFor(expiresAtMs, nowMs, this.#callOptions) };
-  }
+function ttlUntil(expiresAtMs: number): number {
+  return allowLongTtl(Math.max(storeLimits.leaseTtlMsMin, Math.ceil(expiresAtMs - Date.now())));
 }
 
 export async function* splitIntoBatches(entries: ImportLines): AsyncGenerator<NumberedLine[], void> {

@@ -62,7 +62,7 @@ function addPutCommand(program: Command): void {
     .option('--if-absent', 'only if the key does not exist')
     .option('--lease <id>', 'attach the key to this lease, which deletes it on expiry or revocation', parseLeaseId)
     .addOption(
-      durationOption('--ttl <time>', 'delete the key after this time, or up to 5% later', '30s, up to 30d').argParser(
+      durationOption('--ttl <time>', 'delete the key after this time, or up to 5% later', '30s, up to 400d').argParser(
         parseKeyTtl,
       ),
     )

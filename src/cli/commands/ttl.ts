@@ -28,7 +28,7 @@ export function addTtlCommand(program: Command): void {
     .description('print the time left of a key, or change its TTL and keep its value')
     .argument('<key>', keyHelp, parseKey)
     .addOption(
-      durationOption('--set <time>', 'delete the key after this time, or up to 5% later', '30s, up to 30d').argParser(
+      durationOption('--set <time>', 'delete the key after this time, or up to 5% later', '30s, up to 400d').argParser(
         parseKeyTtl,
       ),
     )

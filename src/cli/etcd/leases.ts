@@ -1,6 +1,6 @@
 // Looks up the leases of etcd's keys, once each, to decide which keys an import copies and when they expire.
 
-import { isCopiedEtcdLease } from '../../mirror/long-leases.js';
+import { isCopiedEtcdLease } from '../../mirror/mirrored-keys.js';
 import type { EtcdSource } from './source.js';
 
 /** It holds one entry for each lease of etcd that it has seen. */

@@ -219,9 +219,9 @@ export function parseTtl(text: string): number {
 /** Parses the TTL of a key. The client rounds it up to at least a second. */
 export function parseKeyTtl(text: string): number {
   const milliseconds = parseMilliseconds(text, Math.ceil);
-  if (milliseconds > 0 && milliseconds <= storeLimits.leaseTtlMsMax) return milliseconds;
+  if (milliseconds > 0 && milliseconds <= storeLimits.keyTtlMsMax) return milliseconds;
   throw new InvalidArgumentError(
-    'It must be a duration above 0 and up to 30d (2592000000 ms), for example 15s, 5m or 12h.',
+    'It must be a duration above 0 and up to 400d (34560000000 ms), for example 15s, 5m or 12h.',
   );
 }
 

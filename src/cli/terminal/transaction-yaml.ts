@@ -23,13 +23,19 @@ export type RejectFunction = (offset: number, message: string) => never;
 export type ReportFunction = (offset: number, message: string) => void;
 
 /** Fields that hold a key or a part of one. */
-export const keyFields = new Set([
+const keyFields = new Set([
   ...stepKindNames.filter((kind) => kind !== 'range' && kind !== 'transaction'),
   'key',
   'prefix',
   'start',
   'end',
 ]);
+
+/** In an increment, `min` and `max` are its bounds. */
+export function isKeyField(name: string, isIncrement: boolean): boolean {
+  return keyFields.has(name) && !(isIncrement && (name === 'min' || name === 'max'));
+}
+
 export const compareOperators = new Set(['=', '!=', '<', '>']);
 /**
  * Matches what follows the `#` in `issue #42` or `color #ff0000`. That is probably part of the value, because
@@ -117,8 +123,8 @@ export function preserveScalarText(document: Document, reject: RejectFunction): 
 function expectsText(pair: Pair, ancestors: readonly unknown[]): boolean {
   const name = pairKey(pair);
   if (compareOperators.has(name)) return parentField(ancestors) === 'value';
-  if (name !== 'value') return keyFields.has(name);
   const step = ancestors.at(-1);
+  if (name !== 'value') return isKeyField(name, isMap(step) && step.has('increment'));
   return !(isMap(step) && (step.has('min') || step.has('max')));
 }
 

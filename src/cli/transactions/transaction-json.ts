@@ -3,7 +3,7 @@
 
 import { FileError } from '../import/entries.js';
 import { toJson, type DocumentTree } from '../import/tree.js';
-import { compareOperators, keyFields } from '../terminal/transaction-yaml.js';
+import { compareOperators, isKeyField } from '../terminal/transaction-yaml.js';
 import type { YamlPath } from '../terminal/yaml-file.js';
 
 /** Throws `FileError`. `parentField` is the name under which the tree, or its list, stands. */
@@ -11,11 +11,12 @@ export function toTransactionValue(tree: DocumentTree, parentField = ''): unknow
   if (tree.kind === 'list') return tree.items.map((item) => toTransactionValue(item, parentField));
   if (tree.kind === 'scalar') return toScalar(tree.json);
   const hasNumericValue = tree.fields.some(({ name }) => name === 'min' || name === 'max');
+  const isIncrement = tree.fields.some(({ name }) => name === 'increment');
   const entries = tree.fields.map(({ name, value, lineNumber }) => {
     const isRelation = parentField === 'compare' && value.kind === 'object';
     const isValue =
       name === 'value' ? !hasNumericValue && !isRelation : parentField === 'value' && compareOperators.has(name);
-    const isKey = keyFields.has(name) && value.kind === 'scalar';
+    const isKey = isKeyField(name, isIncrement) && value.kind === 'scalar';
     if (!isValue && !isKey) return [name, toTransactionValue(value, name)];
     if (value.kind !== 'scalar') return [name, toJson(value)];
     if (value.json === 'null') throw new FileError(lineNumber, `${name} is null; if this is text, put it in quotes`);

@@ -41,7 +41,9 @@ export function formatKey(key: ByteString): string {
  * The error for a request that failed in the engine or on a node. `call` overrides the name of the operation.
  */
 export function withCallContext(error: KvorumError, request: EngineRequest, call?: string): KvorumError {
-  const context = callContext(request);
+  // Only the bounds of an increment make a node refuse a transaction with CONFLICT.
+  const isUnmet = request.kind === 'transaction' && error.code === 'CONFLICT';
+  const context = isUnmet ? { ...callContext(request), unmet: true } : callContext(request);
   return withContext(call === undefined ? context : { ...context, operation: call }, error);
 }
 

@@ -10,6 +10,7 @@ export type UndefinedFieldCheck = (name: string, fields: Fields, what: string) =
 
 const ofSelection = 'it could select keys that you did not mean; check the value, or omit the field if you want none';
 const ofCondition = 'it would not be checked; omit the field if you want no condition';
+const ofBound = 'the counter would not be bounded; check the value, or omit the field if you want no bound';
 const ofKeyNumber = `${ofCondition}, or add "?? 0", which requires that a missing key is still missing`;
 
 const adviceByField = new Map([
@@ -21,6 +22,8 @@ const adviceByField = new Map([
   ['ifAbsent', ofCondition],
   ['ifVersion', `${ofCondition}, or pass the version of access.table()`],
   ['compare', ofCondition],
+  ['min', ofBound],
+  ['max', ofBound],
   ...['key', 'ranges', 'prefix', 'start', 'end', 'equals'].map((name) => [name, ofSelection] as const),
   ['filter', 'it would deliver every change; omit the field if you want that'],
 ]);
@@ -38,6 +41,12 @@ export const rejectUndefinedField: UndefinedFieldCheck = (name, fields, what) =>
   if (name === 'ifRevision' && fields['ifAbsent'] === true) return;
   if (name === 'ifAbsent' && fields['ifRevision'] !== undefined) return;
   throwIfAdvised(name, what, adviceByField.get(name));
+};
+
+export const rejectUndefinedInStep: UndefinedFieldCheck = (name, fields, what) => {
+  // In other steps, `min` and `max` are kinds of steps, and not bounds.
+  if ((name === 'min' || name === 'max') && fields['increment'] === undefined) return;
+  rejectUndefinedField(name, fields, what);
 };
 
 export const rejectUndefinedInCompare: UndefinedFieldCheck = (name, fields, what) => {

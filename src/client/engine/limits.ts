@@ -15,6 +15,8 @@ export const storeLimits = {
   transactionRangesMax: 256,
   leaseTtlMsMin: 1_000,
   leaseTtlMsMax: 30 * 24 * 3_600_000,
+  longLeaseTtlMsMax: 9_000_000_000_000,
+  keyTtlMsMax: 400 * 24 * 3_600_000,
   leaseKeysMax: 10_000,
   /** Leases that one write may renew. */
   keptLeasesMax: 1_000,

@@ -67,6 +67,7 @@ export function isSessionRejection({ code, outcome }: Pick<ErrorResponse, 'code'
 
 /** Errors that only the state machine produces, and that it stores in the session as the write's result. */
 const sessionCachedErrorCodes: readonly string[] = [
+  'CONFLICT',
   'GUARD_FAILED',
   'LEASE_NOT_FOUND',
   'LEASE_LIMIT',

@@ -150,7 +150,7 @@ async function planUndo(
 
 /** A restored key gets a new lease with this TTL, because the old one may belong to another user. */
 export function expiryOf(remainingMs: number): { readonly ttlMs: number } {
-  return { ttlMs: Math.max(kvLimits.leaseTtlMsMin, Math.min(kvLimits.leaseTtlMsMax, remainingMs)) };
+  return { ttlMs: Math.max(kvLimits.leaseTtlMsMin, remainingMs) };
 }
 
 /** The time left of the records' TTL leases. Ordinary and ended leases are left out. */

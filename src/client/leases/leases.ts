@@ -134,14 +134,6 @@ export class Leases {
     }
   }
 
-  /** Grants a lease as the etcd API does. This client does not renew it. */
-  async grantShared(ttlMs: number, options: WriteOptions): Promise<LeaseId> {
-    for (;;) {
-      const id = await this.#tryToGrant({ ttlMs, shared: true }, options, (granted) => granted);
-      if (id !== undefined) return id;
-    }
-  }
-
   async list(options: CallOptions): Promise<readonly LeaseReport[]> {
     const found: LeaseReport[] = [];
     for (;;) {

@@ -3,8 +3,8 @@
 import { KvorumError } from '../../base/errors.js';
 import type { TransactionOperation } from '../../kv/commands.js';
 import * as check from '../arguments.js';
-import type { BytesLike } from '../options.js';
-import { encodeInteger, toTransactionOperation } from './operations.js';
+import type { BytesLike, IncrementOptions } from '../options.js';
+import { encodeInteger, parseBounds, toTransactionOperation } from './operations.js';
 import type { IncrementResult } from './types.js';
 
 /** The last step of either branch yields the counter. */
@@ -12,8 +12,12 @@ export function buildIncrement(
   key: BytesLike,
   by: number | bigint,
   previous: boolean,
-  ttlMs: number | undefined,
+  { ttlMs, min, max }: IncrementOptions,
 ): TransactionOperation {
+  if (min !== undefined || max !== undefined) {
+    const step = { increment: key, by, previous, ttlMs, ...parseBounds({ min, max }) };
+    return toTransactionOperation({ success: [step] }, 'the increment');
+  }
   const success = [{ increment: key, by, previous }];
   const plain = toTransactionOperation({ success }, 'the increment');
   if (ttlMs === undefined) return plain;

@@ -2,7 +2,7 @@
 
 import type { Revision } from '../../kv/commands.js';
 import type { Entry } from '../entry.js';
-import type { BytesLike, LeaseLike, RangeSelection } from '../options.js';
+import type { BytesLike, IncrementBounds, LeaseLike, RangeSelection } from '../options.js';
 
 /** A comparison: a plain value for equality, or one operator, as in `{ '!=': 'sold' }` or `{ '>': 3 }`. */
 export type Wanted<T> = T | { readonly '=': T } | { readonly '!=': T } | { readonly '<': T } | { readonly '>': T };
@@ -34,7 +34,7 @@ export interface LeasedStep {
    */
   readonly lease?: LeaseLike | undefined;
   /**
-   * Delete the key this long after the write, as with `put`. At most 2,592,000,000 (30 days). Cannot be
+   * Delete the key this long after the write, as with `put`. At most 34,560,000,000 (400 days). Cannot be
    * combined with `lease`. Default: the key does not expire.
    */
   readonly ttlMs?: number | undefined;
@@ -63,7 +63,7 @@ export interface DeleteStep {
 }
 
 /** Adds to an integer of up to 18 digits, stored as decimal text. A missing key counts as 0. */
-export interface IncrementStep {
+export interface IncrementStep extends IncrementBounds {
   readonly increment: BytesLike;
   /** An integer, negative to subtract. Default 1. */
   readonly by?: number | bigint | undefined;
@@ -229,9 +229,10 @@ export interface TransactionScope {
   putStamped(prefix: BytesLike, value: BytesLike, options?: LeasedStep): void;
   /**
    * Buffers an addition of the integer `by` (default 1) to a counter. It does not read the key, so concurrent
-   * increments do not conflict. The commit fails with INVALID_ARGUMENT if the value is not an integer.
+   * increments do not conflict. The commit fails with INVALID_ARGUMENT if the value is not an integer. If the
+   * result is outside `min` and `max`, `transact` fails as for an unmet `expect`.
    */
-  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs'>): void;
+  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs' | 'min' | 'max'>): void;
   /**
    * Makes the commit depend on a compare, without a read. The compare is evaluated at the commit and does not
    * see this transaction's writes. If it does not hold, `transact` changes nothing, does not run the function

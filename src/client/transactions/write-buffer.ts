@@ -2,7 +2,15 @@
 // one write per key, since a transaction must not write a key twice, and can roll back to a savepoint.
 
 import { toByteString, toBytes, type ByteString } from '../../base/bytes.js';
-import type { Compare, TransactionStep } from '../../kv/commands.js';
+import { KvorumError } from '../../base/errors.js';
+import {
+  counterMax,
+  hasBounds,
+  isWithinBounds,
+  type Compare,
+  type CounterBounds,
+  type TransactionStep,
+} from '../../kv/commands.js';
 import * as check from '../arguments.js';
 import { formatKey } from '../calls/call-errors.js';
 import type { Expiry } from './ttl-steps.js';
@@ -10,7 +18,12 @@ import type { Expiry } from './ttl-steps.js';
 export type BufferedWrite =
   | { readonly kind: 'put'; readonly value: Uint8Array; readonly expiry: Expiry | undefined }
   | { readonly kind: 'delete' }
-  | { readonly kind: 'increment'; readonly by: bigint; readonly expiry: Expiry | undefined };
+  | {
+      readonly kind: 'increment';
+      readonly by: bigint;
+      readonly expiry: Expiry | undefined;
+      readonly bounds: CounterBounds;
+    };
 
 type StampedPut = Extract<TransactionStep, { kind: 'putStamped' }>;
 
@@ -22,6 +35,8 @@ export class WriteBuffer {
   readonly expectations: Compare[] = [];
   /** The size of all buffered keys and values. */
   bytes = 0;
+  /** The calls of `increment` whose bounds the commit checks. */
+  boundedIncrementCount = 0;
   /** Each write's key and the write that it replaced. Kept from the first savepoint on. */
   private undoLog: [ByteString, BufferedWrite | undefined][] | undefined;
 
@@ -31,6 +46,11 @@ export class WriteBuffer {
 
   set(key: ByteString, write: BufferedWrite): void {
     const before = this.writes.get(key);
+    if (before?.kind === 'increment' && write.kind !== 'increment' && hasBounds(before.bounds)) {
+      throw check.invalidArgumentError(
+        `cannot ${write.kind} ${formatKey(key)} after an increment with min or max in the same transaction; read the counter instead`,
+      );
+    }
     this.undoLog?.push([key, before]);
     this.bytes += writeSizeBytes(key, write) - writeSizeBytes(key, before);
     this.writes.set(key, write);
@@ -46,14 +66,21 @@ export class WriteBuffer {
   }
 
   /** Merges the increment with an earlier write of the key. `expiryIfNew` applies only if it creates the key. */
-  increment(key: ByteString, by: bigint, expiryIfNew: Expiry | undefined): void {
-    const before = this.writes.get(key) ?? { kind: 'increment', by: 0n, expiry: expiryIfNew };
+  increment(key: ByteString, by: bigint, expiryIfNew: Expiry | undefined, bounds: CounterBounds): void {
+    const before = this.writes.get(key) ?? { kind: 'increment', by: 0n, expiry: expiryIfNew, bounds: {} };
     if (before.kind === 'increment') {
-      this.set(key, { kind: 'increment', by: checkIntegerRange(key, before.by + by), expiry: before.expiry });
+      const sum = checkIntegerRange(key, before.by + by);
+      this.set(key, { ...before, by: sum, bounds: mergeBounds(key, before.bounds, by, bounds) });
+      if (hasBounds(bounds)) this.boundedIncrementCount++;
       return;
     }
     const { value, expiry } = before.kind === 'put' ? before : { value: undefined, expiry: expiryIfNew };
-    this.set(key, { kind: 'put', value: applyIncrement(key, value, by), expiry });
+    const result = applyIncrement(key, value, by);
+    if (!isWithinBounds(BigInt(toByteString(result)), bounds)) {
+      const message = `the increment would take the counter ${formatKey(key)} to ${toByteString(result)}, beyond its min or max`;
+      throw new KvorumError('CONFLICT', message, { details: { unmet: true } });
+    }
+    this.set(key, { kind: 'put', value: result, expiry });
   }
 
   putStamped(step: StampedPut): void {
@@ -65,7 +92,7 @@ export class WriteBuffer {
   savepoint(): () => void {
     const journal = (this.undoLog ??= []);
     const [entries, stamped, expectations] = [journal.length, this.stampedPuts.length, this.expectations.length];
-    const { bytes } = this;
+    const { bytes, boundedIncrementCount } = this;
     return () => {
       for (const [key, before] of journal.splice(entries).reverse()) {
         if (before === undefined) this.writes.delete(key);
@@ -74,6 +101,7 @@ export class WriteBuffer {
       this.stampedPuts.splice(stamped);
       this.expectations.splice(expectations);
       this.bytes = bytes;
+      this.boundedIncrementCount = boundedIncrementCount;
     };
   }
 
@@ -81,7 +109,8 @@ export class WriteBuffer {
     const steps = [...this.writes].map(([key, write]): TransactionStep => {
       if (write.kind === 'delete') return { kind: 'delete', key };
       if (write.kind === 'put') return { kind: 'put', key, value: write.value, ...write.expiry };
-      return { kind: 'mutate', key, how: 'increment', operand: toBytes(String(write.by)), ...write.expiry };
+      const operand = toBytes(String(write.by));
+      return { kind: 'mutate', key, how: 'increment', operand, ...write.expiry, ...write.bounds };
     });
     return steps.concat(this.stampedPuts);
   }
@@ -95,6 +124,19 @@ export function valueAfterWrite(
 ): Uint8Array | undefined {
   if (write.kind === 'delete') return undefined;
   return write.kind === 'put' ? write.value : applyIncrement(key, stored, write.by);
+}
+
+/**
+ * The bounds of a merged increment: `earlier` held for the sum before `by` was added, so they move by that much. A bound
+ * that moves beyond 18 digits on its own side is always met.
+ */
+function mergeBounds(key: ByteString, earlier: CounterBounds, by: bigint, later: CounterBounds): CounterBounds {
+  const merged = { ...later };
+  if (earlier.min !== undefined && earlier.min + by > (later.min ?? -counterMax))
+    merged.min = checkIntegerRange(key, earlier.min + by);
+  if (earlier.max !== undefined && earlier.max + by < (later.max ?? counterMax))
+    merged.max = checkIntegerRange(key, earlier.max + by);
+  return merged;
 }
 
 function applyIncrement(key: ByteString, value: Uint8Array | undefined, by: bigint): Uint8Array {

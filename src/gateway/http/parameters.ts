@@ -30,12 +30,12 @@ export const keySchema = z.string().min(1, 'must not be empty').describe('The ke
 export const leaseIdSchema = integerSchema(1).describe('The id of a lease.');
 export const ttlMsSchema = integerSchema(kvLimits.leaseTtlMsMin, kvLimits.leaseTtlMsMax);
 
-const keyTtlError = `must be a number above 0 and at most ${kvLimits.leaseTtlMsMax}`;
+const keyTtlError = `must be a number above 0 and at most ${kvLimits.keyTtlMsMax}`;
 /** The client library rounds the TTL of a key up. OpenAPI keeps the released type, on which generated clients depend. */
 export const keyTtlMsSchema = z
   .number(keyTtlError)
   .positive(keyTtlError)
-  .max(kvLimits.leaseTtlMsMax, keyTtlError)
+  .max(kvLimits.keyTtlMsMax, keyTtlError)
   .meta({ type: 'integer' });
 
 export const callParameters = {

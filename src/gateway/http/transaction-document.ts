@@ -132,8 +132,12 @@ function toExactInteger(given: unknown): unknown {
   return typeof written === 'string' && /^-?\d{1,20}$/.test(written) ? BigInt(written) : written;
 }
 
+/** Beside `increment`, the fields `min` and `max` are its bounds. Otherwise they are keys, and `value` is the integer. */
 function normalizeMinMaxOperand(step: Json): Json {
-  return 'min' in step || 'max' in step ? { ...step, value: toExactInteger(step['value']) } : step;
+  const given = ['min', 'max'].filter((field) => field in step);
+  if (given.length === 0) return step;
+  const integerFields = 'increment' in step ? given : ['value'];
+  return { ...step, ...Object.fromEntries(integerFields.map((field) => [field, toExactInteger(step[field])])) };
 }
 
 const stepSchema: z.ZodType = openApiComponent(
@@ -144,8 +148,8 @@ const stepSchema: z.ZodType = openApiComponent(
         put: 'Writes the field `value` to this key.',
         get: 'Reads this key.',
         increment: 'Adds the field `by` to the integer at this key.',
-        min: 'Sets this key to the smaller of its current integer and the field `value`.',
-        max: 'Sets this key to the larger of its current integer and the field `value`.',
+        min: 'Sets this key to the smaller of its current integer and the field `value`. With `increment`: the lowest allowed result.',
+        max: 'Sets this key to the larger of its current integer and the field `value`. With `increment`: the highest allowed result.',
         append: 'Appends the field `value` to this key.',
         putStamped: 'Writes the field `value` to a new sequential key with this prefix.',
         value: 'The value to write. For min and max: a decimal integer.',

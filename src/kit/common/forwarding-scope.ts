@@ -49,7 +49,7 @@ export class ForwardingScope implements TransactionScope {
     this.#target().putStamped(prefix, value, options);
   }
 
-  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs'>): void {
+  increment(key: BytesLike, by?: number | bigint, options?: Pick<IncrementStep, 'ttlMs' | 'min' | 'max'>): void {
     this.#target().increment(key, by, options);
   }
 

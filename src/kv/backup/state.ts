@@ -41,6 +41,6 @@ export interface SavedState {
   readonly isAccessEnabled?: boolean;
   /** The time left of the leases that hold keys with a TTL, encoded as in the file. Absent if there are none. */
   readonly ttlLeases?: string | undefined;
-  /** The same for etcd leases of ten minutes or more, and for TTL leases that are too long for `ttlLeases`. */
+  /** The same for etcd leases of ten minutes or more, and for TTL leases of more than 30 days. */
   readonly longLeases?: string | undefined;
 }

@@ -4,7 +4,7 @@
 //   ttlLeases    u56 id, u32 ttlMs, u32 remainingMs
 //   longLeases   u56 id, u48 ttlMs, u48 remainingMs, u8 kind (0: etcd lease, 1: TTL lease), u8 zero
 //
-// A lease is in `ttlLeases` if it fits there, because that is the only field that release 0.9.0 reads.
+// TTL leases of up to 30 days are in `ttlLeases`, because release 0.9.0 reads only those, and only that field.
 
 import { KvorumError } from '../../base/errors.js';
 import { kvLimits, type LeaseId } from '../commands.js';
@@ -52,7 +52,7 @@ export function backupAgeMs({ wallTimeMs, savedMs = wallTimeMs }: BackupTimes, n
 /** Omits a field without leases. */
 export function encodeLeases(leases: readonly SavedLease[]): EncodedLeases {
   const byField = Map.groupBy(leases, ({ holdsTtlKeys, ttlMs }) =>
-    holdsTtlKeys && ttlMs < 2 ** 32 ? 'ttlLeases' : 'longLeases',
+    holdsTtlKeys && ttlMs <= kvLimits.leaseTtlMsMax ? 'ttlLeases' : 'longLeases',
   );
   return Object.fromEntries([...byField].map(([field, group]) => [field, encodeField(field, group)]));
 }
@@ -61,9 +61,14 @@ export function encodeLeases(leases: readonly SavedLease[]): EncodedLeases {
 export function decodeLeases(encoded: EncodedLeases): Map<LeaseId, SavedLease> {
   const leases = new Map<LeaseId, SavedLease>();
   for (const lease of fieldNames.flatMap((field) => decodeField(field, encoded[field]))) {
-    const { id, holdsTtlKeys, ttlMs, remainingMs } = lease;
-    const ttlMsMax = holdsTtlKeys ? kvLimits.leaseTtlMsMax : kvLimits.sharedLeaseTtlMsMax;
-    if (!Number.isSafeInteger(id) || id === 0 || leases.has(id) || ttlMs > ttlMsMax || remainingMs > ttlMs) {
+    const { id, ttlMs, remainingMs } = lease;
+    if (
+      !Number.isSafeInteger(id) ||
+      id === 0 ||
+      leases.has(id) ||
+      ttlMs > kvLimits.longLeaseTtlMsMax ||
+      remainingMs > ttlMs
+    ) {
       throw new KvorumError('CORRUPT', `the backup is corrupt: lease ${id} is repeated, or has an invalid ID or TTL`);
     }
     leases.set(id, lease);

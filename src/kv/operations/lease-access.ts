@@ -50,8 +50,8 @@ export function mayRevoke(
 
 /**
  * A renewal keeps the lease's keys alive, so it needs write access to all of them, even from the owner.
- * Renewing a TTL lease would extend the lives of unrelated keys. Only a lease with the longest TTL needs renewals, because
- * a client cannot round that TTL up (client/leases/shared-leases.ts).
+ * Renewing a TTL lease would extend the lives of unrelated keys. Only one of exactly 30 days needs renewals: clients do
+ * not round a shorter TTL up beyond that, because older format levels would refuse it (client/leases/shared-leases.ts).
  */
 export function mayRenew(
   tables: Tables,
@@ -61,7 +61,8 @@ export function mayRenew(
   formatLevel: number,
 ): boolean {
   if (!mayUseOwned(lease.owner, principal)) return false;
-  if (lease.holdsTtlKeys && lease.ttlMs < kvLimits.leaseTtlMsMax && levels.sharedTtlLeases <= formatLevel) return false;
+  if (lease.holdsTtlKeys && lease.ttlMs !== kvLimits.leaseTtlMsMax && levels.sharedTtlLeases <= formatLevel)
+    return false;
   const checksKeys = levels.renewalRights <= formatLevel;
   return !checksKeys || !tables.access.state.isEnabled || mayWriteKeys(tables, lease, principal);
 }

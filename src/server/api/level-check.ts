@@ -73,6 +73,8 @@ const featureDescriptions: Readonly<Record<CommandFeature, string>> = {
   etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
   slidingLogin: 'extending a login',
   ttlLease: 'a TTL lease or an increment step with a TTL',
+  longTtl: 'a TTL of more than 30 days',
+  boundedIncrement: 'an increment with min or max',
 };
 
 function describeFeature(part: LevelGatedKind): string {

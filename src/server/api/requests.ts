@@ -24,7 +24,7 @@ import { findNewestFeature } from '../../kv/format-level.js';
 import { ttlLeaseRevocationError } from '../../kv/operations/leases/ttl-lease-error.js';
 import type { HeavyRead } from '../../kv/state-machine.js';
 import { findSingleKey } from '../../kv/operations/index.js';
-import { mutationType } from '../../kv/operations/transactions/mutations.js';
+import { describeExceededBounds, mutationType } from '../../kv/operations/transactions/mutations.js';
 import { executedSteps } from '../../kv/operations/transactions/walk.js';
 import { findDuplicateWrite } from '../../kv/operations/transactions/duplicate-writes.js';
 import { decodeClientCommand } from '../../wire/commands/command-codec.js';
@@ -350,6 +350,8 @@ export class Requests {
             `revision ${command.operation.revision} is above the latest revision, ${revision}; nothing was compacted`,
           );
         }
+        if (command.operation.kind === 'transaction' && result.path !== undefined)
+          return errorResponse(requestId, code, boundsMessage(command.operation, result));
         return this.conflictResponse(write, result);
       case 'TOO_LARGE':
         return errorResponse(requestId, code, tooLargeMessage(command, count));
@@ -471,6 +473,13 @@ function unreadableRevisionMessage(operation: ClientOperation, { code, count, pa
   const revision = step?.kind === 'readable' ? step.revision : 0;
   const reason = code === 'COMPACTED' ? 'was compacted' : 'is in the future';
   return `the transaction reads revision ${revision}, which ${reason}; nothing was changed`;
+}
+
+function boundsMessage(operation: TransactionOperation, { count, path = '' }: CommandResult): string {
+  const step = executedSteps(operation, path)[count];
+  // A command that reuses the sequence number of another one gets that one's result.
+  if (step?.kind !== 'mutate') return 'an increment would leave its bounds; nothing was changed';
+  return `${describeExceededBounds(JSON.stringify(step.key.slice(0, 100)), step)}; nothing was changed`;
 }
 
 /** The error message for a transaction step that cannot be executed. */

@@ -25,6 +25,7 @@ export type InvariantId =
   | 'leaderUnchecked'
   | 'acknowledgedWriteLost'
   | 'appliedTwice'
+  | 'counterBound'
   | 'tornTransaction'
   | 'revisionSequence'
   | 'readValue'

@@ -256,7 +256,7 @@ class HistoryLineParser {
   }
 
   private parseStep(value: unknown, field: string, keys: readonly string[]): HistoryStep {
-    const { op: kind, k: key, v } = this.requireObject(value, field);
+    const { op: kind, k: key, v, max } = this.requireObject(value, field);
     const op = this.requireOneOf(kind, `${field}.op`, stepKinds);
     const k = this.requireString(key, `${field}.k`);
     if (!keys.includes(k)) this.fail(`${field}.k`, `is ${quote(k)}, which is not listed in field k`);
@@ -266,7 +266,7 @@ class HistoryLineParser {
         return { op, k, v: this.requireString(v, `${field}.v`) };
       case 'increment':
         this.requireAbsent(v, `${field}.v`, 'step that increments');
-        return { op, k };
+        return { op, k, ...(max === undefined ? {} : { max: this.requireInteger(max, `${field}.max`) }) };
       case 'list':
       case 'set':
         return { op, k, ...(v === undefined ? {} : { v: this.parseStrings(v, `${field}.v`) }) };

@@ -14,8 +14,8 @@ export type HistoryStep =
   | { readonly op: 'add'; readonly k: string; readonly v: string }
   /** Reads a set, like `list`. The order of members is irrelevant. */
   | { readonly op: 'set'; readonly k: string; readonly v?: readonly string[] }
-  /** Adds one to a counter. */
-  | { readonly op: 'increment'; readonly k: string }
+  /** Adds one to a counter. The transaction fails if the result would be above `max`. */
+  | { readonly op: 'increment'; readonly k: string; readonly max?: number }
   /** Reads a counter, like `list`. A missing counter reads as 0. */
   | { readonly op: 'number'; readonly k: string; readonly v?: number };
 
@@ -45,7 +45,7 @@ export function describeStep(step: HistoryStep): string {
     case 'add':
       return `add ${JSON.stringify(step.v)} to ${key}`;
     case 'increment':
-      return `increment ${key}`;
+      return step.max === undefined ? `increment ${key}` : `increment ${key} up to ${step.max}`;
     case 'list':
     case 'set':
       return step.v === undefined ? `read ${key}` : `${key} is ${describeElements(step.v)}`;

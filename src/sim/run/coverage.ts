@@ -221,6 +221,10 @@ const coverageGroups = {
       seedShareMin: frequentSeedShareMin,
       description: 'a transaction on lists, sets or counters completed',
     },
+    'increment refused': {
+      seedShareMin: commonSeedShareMin,
+      description: 'an increment was refused because its counter had reached the bound',
+    },
     'transaction overtaken': {
       seedShareMin: commonSeedShareMin,
       description: 'a transaction conflicted because a key that it had read was modified',

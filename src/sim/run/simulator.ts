@@ -279,6 +279,7 @@ class Simulation {
       if (result?.kind !== 'failed') continue;
       world.countCoverage(`failed with ${result.code}, ${result.outcome}`);
       if (result.outcome === 'unknown') world.countCoverage('write with unknown outcome');
+      if (result.code === 'CONFLICT') world.countCoverage('increment refused');
       if (result.code === 'NO_SPACE') world.countCoverage('no space');
     }
     for (const fault of this.plan.faults) {

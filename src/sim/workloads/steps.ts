@@ -54,8 +54,10 @@ function toKvStep(step: HistoryStep): KvStep {
   switch (step.op) {
     case 'append':
       return { kind: 'mutate', key, how: 'append', operand: toBytes(`${step.v},`) };
-    case 'increment':
-      return { kind: 'mutate', key, how: 'increment', operand: toBytes('1') };
+    case 'increment': {
+      const bounds = step.max === undefined ? {} : { max: BigInt(step.max) };
+      return { kind: 'mutate', key, how: 'increment', operand: toBytes('1'), ...bounds };
+    }
     case 'add':
       return { kind: 'put', key: textToKey(memberKey(step.k, step.v)), value: toBytes(step.v) };
     case 'list':

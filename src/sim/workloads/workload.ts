@@ -14,6 +14,9 @@ import { wrapWithEtcdOptions } from './etcd-options.js';
 import { ReadThenWrite } from './read-then-write.js';
 import { toEngineRequest, toOperationResult, type Submitter } from './requests.js';
 
+/** How far the `max` of successive increments is above the last value seen, so that clients race for the last ones. */
+const incrementHeadrooms = [undefined, 1, undefined, 3];
+
 export interface WorkloadContext {
   readonly scheduler: Scheduler;
   readonly history: History;
@@ -28,6 +31,9 @@ export class ClientWorkload {
   private readonly context: WorkloadContext;
   private readonly plan: ClientPlan;
   private readonly queuedOperations: PlannedOperation[] = [];
+  /** The value that this client last saw of each counter. */
+  private readonly counterByKey = new Map<string, number>();
+  private incrementCount = 0;
   /** The modRevision of each key as this client last saw it; 0: it did not exist. */
   private readonly modRevisionByKey = new Map<string, number>();
   private nextValueNumber = 1;
@@ -184,6 +190,10 @@ export class ClientWorkload {
   }
 
   private toHistoryStep({ op, key: k }: PlannedStep): HistoryStep {
+    if (op === 'increment') {
+      const headroom = incrementHeadrooms[this.incrementCount++ % incrementHeadrooms.length];
+      return headroom === undefined ? { op, k } : { op, k, max: (this.counterByKey.get(k) ?? 0) + headroom };
+    }
     return op === 'append' || op === 'add' ? { op, k, v: this.nextUniqueValue() } : { op, k };
   }
 
@@ -207,6 +217,8 @@ export class ClientWorkload {
     if (result?.kind === 'read') {
       if (call.kind === 'get') this.modRevisionByKey.set(call.key, result.records[0]?.modRevision ?? 0);
       for (const { key, modRevision } of result.records) this.modRevisionByKey.set(key, modRevision);
+    } else if (result?.kind === 'transacted') {
+      for (const step of result.steps) if (step.op === 'number') this.counterByKey.set(step.k, step.v ?? 0);
     } else if (result?.kind === 'written' && result.code === 'OK') {
       if (call.kind === 'put') this.modRevisionByKey.set(call.key, result.revision);
       if (call.kind === 'delete') this.modRevisionByKey.set(call.key, 0);

@@ -7,6 +7,7 @@
 import { KvorumError } from '../../base/errors.js';
 import {
   kvLimits,
+  leaseTtlLimitMs,
   type GrantLeaseOperation,
   type RenewLeasesOperation,
   type RevokeLeaseOperation,
@@ -42,19 +43,19 @@ export const leaseCodecs: {
     check: (bytes, at, end, flags, found) => {
       if (flags > ttlLeaseFlag) throwMalformed(`a grantLease has invalid flags ${flags}`);
       if (flags === sharedLeaseFlag) addFeature(found, 'etcdOption');
-      if (flags === ttlLeaseFlag) addFeature(found, 'ttlLease');
       checkAvailable(at, 2 * uintBytes, end);
       checkUint(bytes, at, 'leaseId', 1);
       checkUint(bytes, at + uintBytes, 'ttlMs');
-      checkTtl(readUint(bytes, at + uintBytes), flags === sharedLeaseFlag);
+      const ttlMs = readUint(bytes, at + uintBytes);
+      checkTtl(ttlMs, leaseTtlLimitMs(readLeaseKind(flags)));
+      if (flags === ttlLeaseFlag) addFeature(found, ttlMs > kvLimits.leaseTtlMsMax ? 'longTtl' : 'ttlLease');
       return at + 2 * uintBytes;
     },
     read: (bytes, at, flags) => ({
       kind: 'grantLease',
       leaseId: readUint(bytes, at),
       ttlMs: readUint(bytes, at + uintBytes),
-      ...(flags === sharedLeaseFlag ? { shared: true } : {}),
-      ...(flags === ttlLeaseFlag ? { holdsTtlKeys: true } : {}),
+      ...readLeaseKind(flags),
     }),
   },
   keepLeases: {
@@ -96,9 +97,13 @@ export const leaseCodecs: {
   },
 };
 
-function checkTtl(ttlMs: number, shared: boolean): void {
+function readLeaseKind(flags: number): Pick<GrantLeaseOperation, 'shared' | 'holdsTtlKeys'> {
+  if (flags === sharedLeaseFlag) return { shared: true };
+  return flags === ttlLeaseFlag ? { holdsTtlKeys: true } : {};
+}
+
+function checkTtl(ttlMs: number, leaseTtlMsMax: number): void {
   const { leaseTtlMsMin } = kvLimits;
-  const leaseTtlMsMax = shared ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
   if (ttlMs >= leaseTtlMsMin && ttlMs <= leaseTtlMsMax) return;
   const message = `ttlMs must be ${leaseTtlMsMin} .. ${leaseTtlMsMax}, not ${ttlMs}`;
   throw new KvorumError('INVALID_ARGUMENT', message);

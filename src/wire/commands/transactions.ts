@@ -6,7 +6,8 @@
 //                 number, or a u32 length and the value. A single key is a start without the span flag.
 //   get:          u16 key length, key
 //   range:        u64 limit, u16 start length, u16 end length, start, end
-//   mutate:       like a put; the flags select the mutation, and the value is the operand; with flag 128, a u64 leaseId follows
+//   mutate:       like a put; the flags select the mutation, and the value is the operand; then, with flag 128,
+//                 a u64 leaseId; with flag 32, an i64 min; with flag 64, an i64 max
 //   putStamped:   like a put, with the prefix as its key
 //   readable:     u64 revision
 
@@ -14,6 +15,7 @@ import { asBuffer, writeByteString, type ByteString } from '../../base/bytes.js'
 import { KvorumError } from '../../base/errors.js';
 import { namesByCode } from '../../base/enum-codes.js';
 import {
+  counterMax,
   kvLimits,
   type Compare,
   type KeySpan,
@@ -81,7 +83,10 @@ const mutationNumbers: Readonly<Record<MutateStep['how'], number>> = {
   append: 3,
 };
 const mutationsByNumber = namesByCode(mutationNumbers);
+const minFlag = 32;
+const maxFlag = 64;
 const mutationLeaseFlag = 128;
+const boundBytes = 8;
 
 type Step<K extends TransactionStep['kind']> = Extract<TransactionStep, { readonly kind: K }>;
 type StepCodec<S extends TransactionStep> = Omit<OperationCodec<S>, 'check'> & {
@@ -142,25 +147,15 @@ const stepCodecs: { readonly [K in TransactionStep['kind']]: StepCodec<Step<K>> 
   },
   mutate: {
     number: 9,
-    flags: ({ how, leaseId }) => mutationNumbers[how] | (leaseId === undefined ? 0 : mutationLeaseFlag),
-    sizeBytes: ({ key, operand, leaseId }) => keyValueBytes(key, operand) + leaseBytes(leaseId),
-    write: (into, at, { key, operand, leaseId }) => {
-      writeKeyValue(into, at, key, operand);
-      if (leaseId !== undefined) writeUint(into, at + keyValueBytes(key, operand), leaseId);
-    },
-    check: (bytes, at, end, flags, found) => {
-      readMutation(flags);
-      const next = checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
-      if ((flags & mutationLeaseFlag) === 0) return next;
-      addFeature(found, 'ttlLease');
-      return checkLease(bytes, next, end, leaseFlag, found);
-    },
-    read: (bytes, at, flags) => {
-      const [key, operand] = readKeyValue(bytes, at);
-      const step = { kind: 'mutate', key, how: readMutation(flags), operand } as const;
-      if ((flags & mutationLeaseFlag) === 0) return step;
-      return { ...step, leaseId: readUint(bytes, at + keyValueBytes(key, operand)) };
-    },
+    flags: ({ how, leaseId, min, max }) =>
+      mutationNumbers[how] |
+      (leaseId === undefined ? 0 : mutationLeaseFlag) |
+      (min === undefined ? 0 : minFlag) |
+      (max === undefined ? 0 : maxFlag),
+    sizeBytes: mutateStepBytes,
+    write: writeMutateStep,
+    check: checkMutateStep,
+    read: readMutateStep,
   },
   putStamped: {
     number: 10,
@@ -232,7 +227,55 @@ export function decodeTransaction(bytes: Uint8Array): TransactionOperation {
 
 /** Throws `PROTOCOL` if the flags name no mutation. */
 function readMutation(flags: number): MutateStep['how'] {
-  return mutationsByNumber[flags & ~mutationLeaseFlag] ?? throwMalformed(`a mutate has invalid flags ${flags}`);
+  return (
+    mutationsByNumber[flags & ~(minFlag | maxFlag | mutationLeaseFlag)] ??
+    throwMalformed(`a mutate has invalid flags ${flags}`)
+  );
+}
+
+function writeMutateStep(into: Buffer, at: number, { key, operand, leaseId, min, max }: MutateStep): void {
+  writeKeyValue(into, at, key, operand);
+  let next = at + keyValueBytes(key, operand);
+  if (leaseId !== undefined) writeUint(into, next, leaseId);
+  next += leaseBytes(leaseId);
+  if (min !== undefined) next = into.writeBigInt64LE(min, next);
+  if (max !== undefined) into.writeBigInt64LE(max, next);
+}
+
+function checkMutateStep(bytes: Buffer, at: number, end: number, flags: number, found: CommandFeatures): number {
+  const how = readMutation(flags);
+  let next = checkKeyValue(bytes, at, end, 1, kvLimits.keyBytesMax);
+  if ((flags & mutationLeaseFlag) !== 0) {
+    addFeature(found, 'ttlLease');
+    next = checkLease(bytes, next, end, leaseFlag, found);
+  }
+  if ((flags & (minFlag | maxFlag)) === 0) return next;
+  if (how !== 'increment') throwMalformed(`a mutate has invalid flags ${flags}`);
+  addFeature(found, 'boundedIncrement');
+  if ((flags & minFlag) !== 0) next = checkBound(bytes, next, end);
+  return (flags & maxFlag) === 0 ? next : checkBound(bytes, next, end);
+}
+
+function checkBound(bytes: Buffer, at: number, end: number): number {
+  checkAvailable(at, boundBytes, end);
+  const bound = bytes.readBigInt64LE(at);
+  if (bound > counterMax || bound < -counterMax) throwMalformed(`the bound ${bound} has more than 18 digits`);
+  return at + boundBytes;
+}
+
+function readMutateStep(bytes: Buffer, at: number, flags: number): MutateStep {
+  const [key, operand] = readKeyValue(bytes, at);
+  let step: MutateStep = { kind: 'mutate', key, how: readMutation(flags), operand };
+  // Each optional field begins where the fields before it end.
+  if ((flags & mutationLeaseFlag) !== 0) step = { ...step, leaseId: readUint(bytes, at + mutateStepBytes(step)) };
+  if ((flags & minFlag) !== 0) step = { ...step, min: bytes.readBigInt64LE(at + mutateStepBytes(step)) };
+  if ((flags & maxFlag) !== 0) step = { ...step, max: bytes.readBigInt64LE(at + mutateStepBytes(step)) };
+  return step;
+}
+
+function mutateStepBytes({ key, operand, leaseId, min, max }: MutateStep): number {
+  const boundsBytes = (min === undefined ? 0 : boundBytes) + (max === undefined ? 0 : boundBytes);
+  return keyValueBytes(key, operand) + leaseBytes(leaseId) + boundsBytes;
 }
 
 function getStepCodec(kind: TransactionStep['kind']): StepCodec<TransactionStep> {

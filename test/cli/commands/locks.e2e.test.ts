@@ -292,7 +292,7 @@ test.each([
   ['--lease cannot be used with --ttl', 'put a 1 --lease 3 --ttl 5s'],
   ['It must have the form <lock key>@<fencing token>', 'put a 1 --guard jobs/1f'],
   ['1000 .. 2592000000', 'lease grant 1ms'],
-  ['above 0 and up to 30d', 'put a 1 --ttl 0ms'],
+  ['above 0 and up to 400d', 'put a 1 --ttl 0ms'],
   ["'--places <count>' cannot be used with option '--shared'", 'lock a --shared --places 2'],
   ['put -- before arguments that start with a hyphen', 'lock a sleep -x'],
   ['cannot run no-such-program', 'lock a -- no-such-program'],

@@ -128,6 +128,8 @@ describe('a request is rejected without effect', () => {
     ['{"compare":[{"key":"a","modRevision":1.8868301977355e+15}]}', 400, '--short-revisions'],
     ['{"compare":[{"key":"a","createRevision":{"<":1.8868301977355e+15}}]}', 400, 'has been rounded'],
     ['{"success":[{"increment":"a","by":1.5}]}', 400, 'integer'],
+    ['{"success":[{"increment":"a","max":1.5}]}', 400, 'integer'],
+    ['{"success":[{"increment":"a","min":2,"max":1}]}', 400, 'must not be above max'],
     ['{"success":[{"put":"a","value":""},{"put":"a","value":""}]}', 400, 'a'],
   ])('with the transaction %s', async (body, status, hint) => {
     expect((await http.post('/txn', body)).json).toMatchObject({

@@ -27,6 +27,21 @@ describe('a request with an Idempotency-Key', () => {
     expect(await counter()).toBe('1');
   });
 
+  test('that would leave its bounds changes nothing, and leaves no record', async () => {
+    const body = {
+      success: [
+        { put: 'order', value: '1' },
+        { increment: 'n', by: -1, min: 0, max: '9' },
+      ],
+    };
+    for (const options of [{}, once('k')])
+      expect((await http.post('/txn', body, options)).json).toMatchObject({ status: 412, code: 'CONFLICT' });
+    expect((await http.get('/kv/order')).status).toBe(404);
+    await increment({});
+    expect((await http.post('/txn', body, once('k'))).json).toMatchObject({ succeeded: true });
+    expect(await counter()).toBe('0');
+  });
+
   test('is applied once when its first outcome was unknown', async () => {
     const { cluster } = http;
     const [leader, node] = [cluster.leader ?? '', followerOf(cluster)];

@@ -46,7 +46,7 @@ export class LeaseService {
       throw new EtcdError(grpcCodes.INVALID_ARGUMENT, message);
     }
     const ttlMs = Math.max(TTL, ttlSecondsMin) * 1_000;
-    if (ttlMs > kvLimits.sharedLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
+    if (ttlMs > kvLimits.longLeaseTtlMsMax) throw etcdErrors.leaseTtlTooLarge;
     const leaseId = ID === 0n ? randomLeaseId(context.backend.env.entropy) : Number(ID);
     const operation = { kind: 'grantLease', leaseId, ttlMs, shared: true } as const;
     const { code, revision } = await context.backend

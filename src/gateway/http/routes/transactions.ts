@@ -58,6 +58,7 @@ export const transactionRoute = defineRoute({
   responses: {
     200: { description: 'One of the branches ran.', schema: resultSchema },
     404: { description: 'A lease does not exist.' },
+    412: { description: 'An increment would leave its bounds, so nothing was changed.' },
     ...idempotencyErrors,
   },
   isReadOnly: ({ request, jsonBody }) =>

@@ -1,6 +1,6 @@
 // Grants a lease. The client chooses the id, so it knows the id even if the response is lost.
 
-import { kvLimits, type GrantLeaseOperation } from '../../commands.js';
+import { leaseTtlLimitMs, type GrantLeaseOperation } from '../../commands.js';
 import { sharedOwner } from '../../tables/owner.js';
 import type { OperationRule } from '../rule.js';
 
@@ -13,10 +13,10 @@ export const grantLease: OperationRule<GrantLeaseOperation> = {
     // This operation touches no key.
   },
 
-  apply({ txn, tables, formatSupport }, context, { leaseId, ttlMs, shared, holdsTtlKeys = false }) {
+  apply({ txn, tables, formatSupport }, context, operation) {
+    const { leaseId, ttlMs, shared, holdsTtlKeys = false } = operation;
     // Request validation rejects this earlier. Checking here guarantees that every deadline can be stored.
-    const ttlMsMax = shared === true ? kvLimits.sharedLeaseTtlMsMax : kvLimits.leaseTtlMsMax;
-    if (ttlMs > ttlMsMax) return txn.buildResult('INVALID_ARGUMENT', 0);
+    if (ttlMs > leaseTtlLimitMs(operation)) return txn.buildResult('INVALID_ARGUMENT', 0);
     // A shared lease records its grantor only while access control is on.
     const grantor = tables.access.state.isEnabled ? context.principal : undefined;
     const principal = shared === true ? sharedOwner(grantor) : context.principal;

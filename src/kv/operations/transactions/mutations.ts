@@ -3,12 +3,18 @@
 
 import { assertNever } from '../../../base/assert.js';
 import { asBuffer, toBytes } from '../../../base/bytes.js';
-import { kvLimits, type MutateStep } from '../../commands.js';
+import {
+  counterMax,
+  hasBounds,
+  isWithinBounds,
+  kvLimits,
+  type CounterBounds,
+  type MutateStep,
+} from '../../commands.js';
 
 const integerPattern = /^(0|-?[1-9]\d{0,17})$/;
 /** No valid integer is longer. */
 export const integerBytesMax = 19;
-const integerLimit = 10n ** 18n;
 
 /**
  * What the mutation does to a value's size: a `bytes` mutation adds its operand, and an `integer` one leaves at most
@@ -34,6 +40,20 @@ export function parseInteger(bytes: Uint8Array): bigint | undefined {
   return integerPattern.test(text) ? BigInt(text) : undefined;
 }
 
+/** Whether `value`, which `applyMutation` has returned, is outside the step's bounds. */
+export function exceedsBounds(step: MutateStep, value: Uint8Array): boolean {
+  return hasBounds(step) && !isWithinBounds(BigInt(asBuffer(value).toString('latin1')), step);
+}
+
+/** `name` is the counter's key, quoted for a message. */
+export function describeExceededBounds(name: string, { min, max }: CounterBounds): string {
+  const sides = [
+    min === undefined ? [] : `below its min of ${min}`,
+    max === undefined ? [] : `above its max of ${max}`,
+  ];
+  return `the increment would take the counter ${name} ${sides.flat().join(' or ')}`;
+}
+
 /**
  * Returns the new value, or `undefined` if the value or operand is not an integer or the result would be too
  * long. `value` is `undefined` for a missing key.
@@ -49,7 +69,7 @@ export function applyMutation({ how, operand }: MutateStep, value: Uint8Array | 
   switch (how) {
     case 'increment': {
       const sum = (before ?? 0n) + other;
-      return sum < integerLimit && sum > -integerLimit ? toBytes(String(sum)) : undefined;
+      return sum <= counterMax && sum >= -counterMax ? toBytes(String(sum)) : undefined;
     }
     case 'min':
       return toBytes(String(before === undefined || other < before ? other : before));

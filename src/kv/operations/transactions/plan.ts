@@ -29,7 +29,7 @@ import { RangePrefetch, type BulkLimits, type RangePrefetchOptions } from '../ke
 import type { Prefetch, PendingFetch } from '../prefetch.js';
 import { numberCompareHolds, valueCompareHolds } from './compare.js';
 import type { TransactionKeyCounter } from './key-count.js';
-import { applyMutation } from './mutations.js';
+import { applyMutation, exceedsBounds } from './mutations.js';
 import { RecentWrites } from './recent-writes.js';
 import { sequentialKey, sequentialWritesMax } from './sequential-keys.js';
 import { isSpan, isInSpan, type LeafStep } from './walk.js';
@@ -43,7 +43,8 @@ export interface PlannedWrite {
 
 /** The reason why a transaction is rejected as a whole. */
 export interface PlanRejection {
-  readonly code: Extract<ExecutedResultCode, 'INVALID_ARGUMENT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
+  readonly code:
+    Extract<ExecutedResultCode, 'INVALID_ARGUMENT' | 'CONFLICT' | 'COMPACTED' | 'FUTURE_REVISION'> | LeaseRejection;
   /** The index of the failing step among the steps of the branches taken. */
   readonly stepIndex: number;
 }
@@ -319,6 +320,10 @@ export class TransactionPlan implements Prefetch {
     const value = applyMutation(step, before);
     if (value === undefined) {
       this.writeRejection = { code: 'INVALID_ARGUMENT', stepIndex: this.stepCount };
+      return;
+    }
+    if (exceedsBounds(step, value)) {
+      this.writeRejection = { code: 'CONFLICT', stepIndex: this.stepCount };
       return;
     }
     if (latestMeta === undefined) this.planLeaseAttachment(key, step.leaseId);

@@ -27,6 +27,9 @@ export function checkClientErrors(operation: OperationRecord, violations: Violat
     violations.add('deadline', client, message);
   }
   if (result?.kind !== 'failed' || expectedErrorCodes.has(result.code)) return;
+  // checkers/transactions/bounds.ts verifies these refusals.
+  const isBounded = call.kind === 'transaction' && call.steps.some((step) => 'max' in step);
+  if (isBounded && result.code === 'CONFLICT' && result.outcome === 'none') return;
   if (result.code !== 'UNSUPPORTED' || !needsNewerFormatLevel(call)) {
     violations.add('unexpectedError', client, describeOperation(operation));
   }

@@ -1,6 +1,6 @@
 // Checks counters that transactions increment by one. Each increment counts once, even if it was retried. A
 // value that is read must therefore lie between the number of increments already acknowledged and the number
-// that may have happened, and no two increments may produce the same value.
+// that may have happened, no two increments may produce the same value, and none may exceed its `max`.
 
 import { countBelow } from '../../../base/collections.js';
 import type { HistoryOperation } from '../../history/file.js';
@@ -41,6 +41,7 @@ export function checkCounters(operations: readonly HistoryOperation[], findings:
       }
     }
     checkUniqueIncrements(key, readings, findings);
+    checkBounds(key, readings, findings);
     checkRealTimeOrder(readings.map(toTimedOperation), (stale, returnedBefore) => {
       const reason = `the counter ${quote(key)} was already higher before this transaction started, as this operation shows:`;
       findings.add('realTimeOrder', reason, stale, returnedBefore);
@@ -86,6 +87,16 @@ function checkUniqueIncrements(key: string, readings: readonly CounterReading[],
       const reason = `another transaction also incremented the counter ${quote(key)} to ${number}:`;
       if (other !== undefined) findings.add('acknowledgedWriteLost', reason, operation, other);
       producers.set(number, operation);
+    }
+  }
+}
+
+function checkBounds(key: string, readings: readonly CounterReading[], findings: Findings): void {
+  for (const { operation, valueBefore } of readings) {
+    let value = valueBefore;
+    for (const step of operation.steps ?? []) {
+      if (step.op !== 'increment' || step.k !== key || ++value <= (step.max ?? Infinity)) continue;
+      findings.add('counterBound', `the counter ${quote(key)} reached ${value}, above the step's max`, operation);
     }
   }
 }

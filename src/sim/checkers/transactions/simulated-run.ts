@@ -8,6 +8,7 @@ import type { HistoryStep } from '../../history/steps.js';
 import { memberKey, toReadStep } from '../../workloads/steps.js';
 import type { StoredVersion } from '../clients/timeline.js';
 import type { Violations } from '../violations.js';
+import { checkBoundRefusals } from './bounds.js';
 import { checkTransactions } from './transactions.js';
 
 const nsPerUs = 1_000;
@@ -20,6 +21,7 @@ export function checkRunTransactions(
 ): void {
   const history = operations.flatMap(toHistory);
   if (history.length === 0) return;
+  checkBoundRefusals(operations, violations);
   for (const { id, message, operations: proof } of checkTransactions([...history, buildFinalRead(history, facts)])) {
     violations.add(id, proof[0]?.c ?? '', message);
   }
