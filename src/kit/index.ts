@@ -31,6 +31,8 @@ export type {
 } from './log/types.js';
 export { migrate } from './migrate/migrate.js';
 export type { MigrateOptions, MigrateResult, Migration, MigrationContext } from './migrate/types.js';
+export { rateLimiter } from './rate/rate-limiter.js';
+export type { RateDecision, RateLimiter, RateLimiterOptions, TakeOptions } from './rate/types.js';
 export { service } from './service/service.js';
 export type {
   Discovery,

@@ -50,6 +50,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
       /Event|^(Log|Follow|Finish|Append|Blocked|On[A-Z]|ReadStream|Recorded|Subscription)/,
     ),
     topic('Apply a request once', 'once', /^Once/),
+    topic('Limit rates', 'rateLimiter RateLimiter', /^(Rate|Take)/),
     topic('Discover services', 'service Service', /^(Service|Instance|Register|Discovery)/),
     topic('Migrate data', 'migrate', /^Migrat/),
     topic('Trace across services', 'setTracer', /^Trace/),

@@ -31,6 +31,8 @@ test.for([
     [
       'a passing failure',
       'true 250',
+      '{ allowed: true, remaining: 1, retryAfterMs: 0 }',
+      'false true',
       '10.0.0.5:8080',
       "[ 'north' ]",
       '[]',

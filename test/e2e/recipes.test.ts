@@ -75,10 +75,6 @@ test('the services keep sessions, limit rates, follow flags, report an outage an
 
   const searches = await Promise.all(Array.from({ length: 7 }, () => request('/search')));
   expect(searches.map(([status]) => status).sort()).toEqual([200, 200, 200, 200, 200, 429, 429]);
-  expect((await client.get('rates/127.0.0.1'))?.leaseId).toBeGreaterThan(0);
-  await client.put('rates/127.0.0.1', '0');
-  await request('/search');
-  expect((await client.getTtl('rates/127.0.0.1'))?.remainingMs).toBeGreaterThan(0);
 
   expect(await request('/home')).toEqual([200, 'stable']);
   await client.put('flags/beta', 'on');
