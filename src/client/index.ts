@@ -28,6 +28,7 @@ export type {
   WithPrevious,
 } from './collections/types.js';
 export type {
+  IndexCountOptions,
   IndexDefinition,
   IndexDefinitions,
   IndexDuplicate,
@@ -38,6 +39,7 @@ export type {
   IndexPageOptions,
   IndexPart,
   IndexSelection,
+  MultiKeyIndexDefinition,
   ReindexOptions,
   ReindexResult,
   UniqueIndexName,

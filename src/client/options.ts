@@ -648,6 +648,7 @@ export const optionNames = {
     signal: true,
   }),
   backup: fieldNames<BackupOptions>({ currentOnly: true, from: true, verify: true, ...callOptionNames }),
+  fetch: fieldNames<CallOptions>(callOptionNames),
   reached: fieldNames<CallOptions>(callOptionNames),
   live: fieldNames<LiveOptions>({ ...watchSelectionNames, ...callOptionNames }),
   changesSince: fieldNames<ChangesSinceOptions>({ key: true, limit: true, ...rangeSelectionNames, ...callOptionNames }),

@@ -70,6 +70,7 @@ test('the examples of docs/guides/collections.md run as one program with the exp
     'put users/43: age: Too small: expected number to be >=0',
     '42 Ada 37',
     '44 Grace 37',
+    'Grace undefined',
     '2 Grace',
     expect.stringMatching(/^true read users\/45: the stored value does not fit the schema: age: /),
     'Ada',
@@ -83,7 +84,15 @@ test('the examples of docs/guides/collections.md run as one program with the exp
 });
 
 test('the examples of docs/guides/indexes.md run as one program with the expected output', async () => {
-  expect(await runExamples('guides/indexes.md')).toEqual(['Ada', 'email 42', '2 1 undefined', '1', '1 [] []']);
+  expect(await runExamples('guides/indexes.md')).toEqual([
+    'Ada',
+    'email 42',
+    '2 1 undefined',
+    '1',
+    'Ada 2',
+    '1',
+    '1 [] []',
+  ]);
 });
 
 test('the types of index keys are inferred', () => {
@@ -92,6 +101,8 @@ test('the types of index keys are inferred', () => {
     "users.getBy('email', 7)",
     "orders.getBy('user', ['42', new Date()])",
     "orders.page('total')",
+    "orders.countBy('user', { equals: ['42'], prefix: '2026' })",
+    "kv.collection('a/', User).indexed('b/', { word: { keys: (user) => user.name.split(' ') } }).page('word', { equals: [7] })",
     "orders.page('status', { equals: ['lost'] })",
     "orders.page('user', { equals: ['42'], start: '2026' })",
     "orders.page('user', { start: new Date() })",

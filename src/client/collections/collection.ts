@@ -111,6 +111,14 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
     return this.#decodeEagerly(await this.#client.get(this.#idToKey(id), options));
   }
 
+  async getMany(ids: readonly string[], options?: ReadOptions): Promise<(CollectionEntry<Value> | undefined)[]> {
+    if (!check.isArray(ids))
+      throw check.invalidArgumentError(`getMany takes an array of ids, not ${check.describeArgument(ids)}`);
+    const keys = Array.from(ids, (id, at) => this.#idToKey(id, `ids[${at}]`));
+    const found = await this.#client.getMany(keys, options);
+    return found.map((stored) => (stored === undefined || isHiddenKey(stored) ? undefined : this.entryOf(stored)));
+  }
+
   async update(
     id: string,
     fn: (entry: CollectionEntry<Value> | undefined) => Input | undefined,
@@ -337,7 +345,7 @@ export class CollectionClient<Value, Input> implements Collection<Value, Input> 
 
 rejectExtraArguments(
   CollectionClient.prototype,
-  { put: 3, get: 2, update: 3, getTtl: 2, setTtl: 3, delete: 2, count: 1, live: 1 },
+  { put: 3, get: 2, getMany: 2, update: 3, getTtl: 2, setTtl: 3, delete: 2, count: 1, live: 1 },
   { range: 1, watch: 1, in: 1, indexed: 2, entryOf: 1 },
 );
 

@@ -199,6 +199,11 @@ export class TypedView<Value> implements CollectionView<Value> {
     return this.#view.has(this.#idToKey(id));
   }
 
+  async fetch(id: string, options?: CallOptions): Promise<CollectionEntry<Value> | undefined> {
+    const stored = await this.#view.fetch(this.#idToKey(id), options);
+    return stored === undefined ? undefined : this.#toEntry(stored);
+  }
+
   reached(revision: Revision, options?: CallOptions): Promise<void> {
     return this.#view.reached(revision, options);
   }
@@ -224,4 +229,4 @@ export class TypedView<Value> implements CollectionView<Value> {
   }
 }
 
-rejectExtraArguments(TypedView.prototype, { reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });
+rejectExtraArguments(TypedView.prototype, { fetch: 2, reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });

@@ -24,6 +24,7 @@ import type { PutExpiry, RangeStep, TransactionScope } from '../transactions/typ
 import type { LiveChanges, LiveView, Watch, WatchBatch } from '../watch/types.js';
 import type { CollectionEntry } from './entry.js';
 import type {
+  IndexCountOptions,
   IndexDefinitions,
   IndexKeyOf,
   IndexLookup,
@@ -84,6 +85,16 @@ export interface Collection<Value, Input = Value> {
    * ```
    */
   get(id: string, options?: ReadOptions): Promise<CollectionEntry<Value> | undefined>;
+  /**
+   * Reads up to 10,000 entries and 2 MiB in one request, at one revision. Returns them in the order of `ids`, with
+   * `undefined` for each that does not exist. As in a range, an invalid value fails only the code that reads it.
+   *
+   * @example
+   * ```ts
+   * const [ada, grace] = await users.getMany(['ada', 'grace']);
+   * ```
+   */
+  getMany(ids: readonly string[], options?: ReadOptions): Promise<(CollectionEntry<Value> | undefined)[]>;
   /**
    * Updates a value atomically. `fn` may run several times and returns the new value, or `undefined` to leave
    * it unchanged. An exception in `fn` fails the call, including INVALID_VALUE from reading `entry.value`.
@@ -258,6 +269,20 @@ export interface IndexedCollection<Value, Input, Indexes> extends Omit<
     options?: IndexSelection<IndexKeyOf<Indexes[Name]>> & IndexPageOptions & ReadOptions,
   ): CollectionRange<Value>;
   /**
+   * Counts the records that a query selects, at one revision. It lists their entries, with two requests for every 998,
+   * and reads records only among entries that may be stale.
+   *
+   * @example
+   * ```ts
+   * const indexed = users.indexed('users-by/', { age: { key: (user) => [user.age] } });
+   * const adults = await indexed.countBy('age', { start: 18 });
+   * ```
+   */
+  countBy<Name extends keyof Indexes & string>(
+    name: Name,
+    options?: IndexSelection<IndexKeyOf<Indexes[Name]>> & IndexCountOptions & ReadOptions,
+  ): Promise<number>;
+  /**
    * Deletes one record and its index entries.
    *
    * @example
@@ -394,5 +419,7 @@ export interface CollectionView<Value>
     Pick<LiveView, 'size' | 'revision' | 'status' | 'reached' | 'close'> {
   get(id: string): CollectionEntry<Value> | undefined;
   has(id: string): boolean;
+  /** Like `get`, but asks the cluster if the view lacks the id, as `LiveView.fetch` does. */
+  fetch(id: string, options?: CallOptions): Promise<CollectionEntry<Value> | undefined>;
   changes(): AsyncIterableIterator<CollectionChanges<Value>>;
 }

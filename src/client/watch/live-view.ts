@@ -15,6 +15,7 @@ import type { Entry } from '../entry.js';
 import type { BytesLike, CallOptions } from '../options.js';
 import { Subscription, type ReceivedBatch, type WatchQuery } from './subscription.js';
 import { doneResult, PendingReads } from './pending-reads.js';
+import { ReadThrough, type KeyReader } from './read-through.js';
 import { WatchEvent, type LiveChanges, type LiveView, type WatchBatch, type WatchStatus } from './types.js';
 import { defineInspectFields } from '../calls/printable.js';
 
@@ -36,6 +37,7 @@ export class OpenLiveView implements LiveView {
   readonly #timeoutMs: number;
   readonly #changeIterators = new Set<ChangeIterator>();
   readonly #waiters = new Set<RevisionWaiter>();
+  readonly #readThrough: ReadThrough;
   #subscription: Subscription;
   #entries = new Map<ByteString, Entry>();
   /** Sorted by key; built on demand. */
@@ -52,8 +54,9 @@ export class OpenLiveView implements LiveView {
   #isExcluded: ((entry: Entry) => boolean) | undefined;
 
   /** `timeoutMs` is the default call timeout. */
-  constructor(engine: ClientEngine, query: WatchQuery, timeoutMs: number) {
+  constructor(engine: ClientEngine, query: WatchQuery, timeoutMs: number, reader: KeyReader) {
     this.#engine = engine;
+    this.#readThrough = new ReadThrough(engine, reader);
     this.#timeoutMs = timeoutMs;
     this.#query = query;
     this.#subscription = this.#subscribe();
@@ -80,6 +83,20 @@ export class OpenLiveView implements LiveView {
   has(key: BytesLike): boolean {
     this.#throwIfFailed();
     return this.#entries.has(checkKey(key));
+  }
+
+  async fetch(key: BytesLike, options: CallOptions = noOptions): Promise<Entry | undefined> {
+    const given = checkOptions(options, 'fetch');
+    const [timeoutMs, signal] = [checkTimeout(given.timeoutMs, this.#timeoutMs), checkSignal(given.signal)];
+    this.#throwIfFailed();
+    const name = checkKey(key);
+    const cached = this.#entries.get(name);
+    const isInView = ({ start, end }: WatchQuery['ranges'][number]): boolean =>
+      name >= start && (end === undefined || name < end);
+    if (cached !== undefined || !this.#query.ranges.some(isInView)) return cached;
+    // The entry is not added to the view, whose entries are all of one revision.
+    const entry = await this.#readThrough.read(name, timeoutMs, signal);
+    return entry !== undefined && this.#isExcluded?.(entry) === true ? undefined : entry;
   }
 
   [Symbol.iterator](): IterableIterator<Entry> {
@@ -251,7 +268,7 @@ export class OpenLiveView implements LiveView {
   }
 }
 
-rejectExtraArguments(OpenLiveView.prototype, { reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });
+rejectExtraArguments(OpenLiveView.prototype, { fetch: 2, reached: 2 }, { get: 1, has: 1, changes: 0, close: 0 });
 
 /** The fields that `console.log` shows. The size of a failed view throws. */
 export function describeView(view: Pick<LiveView, 'size' | 'revision' | 'status'>): Record<string, unknown> {

@@ -28,13 +28,13 @@ import { prepareUpdate, type UpdateRecord } from '../scope-update.js';
 import type { Collection, CollectionRange, IndexedCollection, IndexedCollectionScope, WithPrevious } from '../types.js';
 import { dropIndex } from './drop.js';
 import { DeclaredIndex, IndexLayout } from './layout.js';
-import { parseQuery, type QueryOptions } from './query-arguments.js';
+import { parseCountQuery, parseQuery, type QueryOptions } from './query-arguments.js';
 import { IndexReader } from './reader.js';
 import { planChange, type RecordChange } from './record-change.js';
 import type { IndexRegistry } from './registry.js';
 import { Reindexer } from './reindex.js';
 import { ClientSnapshot, scopeSnapshot, toRecord, type Snapshot } from './snapshot.js';
-import type { IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
+import type { IndexCountOptions, IndexDefinitions, IndexPage, ReindexOptions, ReindexResult } from './types.js';
 import type { QueuedWrite, WriteQueues } from './write-queues.js';
 import { IndexWriter, type PreparedWrite } from './writer.js';
 import { fenceWrite } from '../../calls/fences.js';
@@ -62,6 +62,7 @@ export class IndexedCollectionClient<
 > implements IndexedCollection<Value, Input, Indexes> {
   readonly prefix: string;
   readonly get: Collection<Value, Input>['get'];
+  readonly getMany: Collection<Value, Input>['getMany'];
   readonly getTtl: Collection<Value, Input>['getTtl'];
   readonly range: Collection<Value, Input>['range'];
   readonly count: Collection<Value, Input>['count'];
@@ -77,6 +78,7 @@ export class IndexedCollectionClient<
     const { plain } = source;
     this.prefix = plain.prefix;
     this.get = plain.get.bind(plain);
+    this.getMany = plain.getMany.bind(plain);
     this.getTtl = plain.getTtl.bind(plain);
     // Like the methods above, it works without its object.
     this.setTtl = this.setTtl.bind(this);
@@ -192,6 +194,12 @@ export class IndexedCollectionClient<
     const snapshot = new ClientSnapshot(this.#source.client, query.readOptions);
     const page = await this.#reader(name, snapshot).page(query);
     return { ...page, revision: assertDefined(snapshot.revision, 'the revision of a page') };
+  }
+
+  async countBy(name: string, options: QueryOptions & IndexCountOptions = check.noOptions): Promise<number> {
+    const query = parseCountQuery(this.#index(name), options);
+    const snapshot = new ClientSnapshot(this.#source.client, query.readOptions);
+    return this.#reader(name, snapshot).count(snapshot, query);
   }
 
   rangeBy(name: string, options: QueryOptions = check.noOptions): CollectionRange<Value> {
@@ -350,7 +358,7 @@ export class IndexedCollectionClient<
 
 rejectExtraArguments(
   IndexedCollectionClient.prototype,
-  { put: 3, delete: 2, update: 3, setTtl: 3, getBy: 3, page: 2, reindex: 1, dropIndex: 2 },
+  { put: 3, delete: 2, update: 3, setTtl: 3, getBy: 3, page: 2, countBy: 2, reindex: 1, dropIndex: 2 },
   { rangeBy: 2, in: 1 },
 );
 

@@ -1,4 +1,4 @@
-// The keys of an index: one entry for each record, and a state key that shows whether the index has been built.
+// The keys of an index: one entry for each key of a record, and a state key that shows whether the index has been built.
 
 import { KvorumError } from '../../../base/errors.js';
 import { indexPartsEnd } from '../../../kv/quota-rules.js';
@@ -8,7 +8,7 @@ import type { Entry } from '../../entry.js';
 import type { CollectionEntry } from '../entry.js';
 import { PartTypes } from './part-types.js';
 import { encodeParts, partEnd } from './tuple.js';
-import type { IndexDefinition } from './types.js';
+import type { IndexDefinition, IndexKey, MultiKeyIndexDefinition } from './types.js';
 
 /**
  * `unique` is `ready` with a completed check for duplicates. `drop` ends only with the deletion of the state key.
@@ -19,6 +19,8 @@ export type IndexState = (typeof states)[number];
 
 const namePattern = /^[\w-]{1,64}$/;
 const stateSuffix = '.state';
+/** A transaction may read 256 ranges, and each key of a unique index takes one. */
+const recordKeysMax = 64;
 
 /** What is known of an index without its declaration. */
 export class IndexLayout {
@@ -69,20 +71,31 @@ export class IndexLayout {
 }
 
 export class DeclaredIndex<Value> extends IndexLayout {
-  readonly key: IndexDefinition<Value>['key'];
   readonly isUnique: boolean;
+  readonly isMultiKey: boolean;
   readonly builtState: IndexState;
   readonly partTypes = new PartTypes(this);
+  readonly #extract: (value: Value) => unknown;
 
-  constructor(recordPrefix: string, indexPrefix: string, name: string, definition: IndexDefinition<Value>) {
+  constructor(
+    recordPrefix: string,
+    indexPrefix: string,
+    name: string,
+    definition: Partial<IndexDefinition<Value> & MultiKeyIndexDefinition<Value>>,
+  ) {
     super(recordPrefix, indexPrefix, name);
-    const { key, unique } = check.copyOptions(definition, `index ${name}`, ['key', 'unique']);
-    if (typeof key !== 'function') {
+    const { key, keys, unique } = check.copyOptions(definition, `index ${name}`, ['key', 'keys', 'unique']);
+    if (key !== undefined && keys !== undefined)
+      throw check.invalidArgumentError(`key and keys of index ${name} exclude each other; give one of them`);
+    this.isMultiKey = keys !== undefined;
+    const extract = keys ?? key;
+    if (typeof extract !== 'function') {
+      const [field, example] = this.isMultiKey ? ['keys', '(post) => post.tags'] : ['key', '(user) => [user.email]'];
       throw check.invalidArgumentError(
-        `key of index ${name} must be a function such as (user) => [user.email], not ${check.describeArgument(key)}`,
+        `${field} of index ${name} must be a function such as ${example}, not ${check.describeArgument(extract)}`,
       );
     }
-    this.key = key;
+    this.#extract = extract;
     this.isUnique = check.checkBooleanOption(unique, 'unique');
     this.builtState = this.isUnique ? 'unique' : 'ready';
   }
@@ -91,28 +104,46 @@ export class DeclaredIndex<Value> extends IndexLayout {
     return state === this.builtState || state === 'unique';
   }
 
-  /** The key of a record's entry, or `undefined` if the index leaves it out. Throws if the index key is invalid. */
-  entryKeyOf(id: string, value: Value): string | undefined {
-    const key = this.key(value);
-    if (key === undefined) return undefined;
-    const entryKey = this.groupOf(key) + id;
-    const [bytes, bytesMax] = [Buffer.byteLength(entryKey), storeLimits.keyBytesMax];
-    if (bytes <= bytesMax) return entryKey;
-    const message = `the entry of index ${this.name} has ${bytes} bytes with its prefix and id, over the limit of ${bytesMax}; index a shorter part or a hash`;
-    throw new KvorumError('TOO_LARGE', message, { details: { index: this.name, bytes, bytesMax } });
+  /** A record's index keys, which have not been validated. */
+  keysOf(value: Value): IndexKey[] {
+    const found = this.#extract(value);
+    if (found === undefined) return [];
+    if (!this.isMultiKey) return [found as IndexKey];
+    if (Array.isArray(found))
+      return Array.from(found, (key: unknown) => (Array.isArray(key) ? key : [key]) as unknown as IndexKey);
+    throw check.invalidArgumentError(
+      `the keys of index ${this.name} must be an array, not ${check.describeArgument(found)}`,
+    );
   }
 
-  /** Like `entryKeyOf`, for a record that any writer may have stored. A record that cannot be indexed has no entry. */
-  storedEntryKeyOf(record: CollectionEntry<Value> | undefined): string | undefined {
+  /** The distinct keys of a record's entries. Throws if an index key is invalid, or if there are too many. */
+  entryKeysOf(id: string, value: Value): string[] {
+    const entryKeys = [...new Set(this.keysOf(value).map((key) => this.#entryKeyOf(id, key)))];
+    if (entryKeys.length <= recordKeysMax) return entryKeys;
+    const [count, max] = [entryKeys.length, recordKeysMax];
+    const message = `the record has ${count} keys in index ${this.name}, over the limit of ${max}; index fewer of them`;
+    throw new KvorumError('TOO_LARGE', message, { details: { index: this.name, count, max } });
+  }
+
+  /** Like `entryKeysOf`, for a record that any writer may have stored. A record that cannot be indexed has no entries. */
+  storedEntryKeysOf(record: CollectionEntry<Value> | undefined): string[] {
     try {
-      return record && this.entryKeyOf(record.id, record.value);
+      return record === undefined ? [] : this.entryKeysOf(record.id, record.value);
     } catch {
-      return undefined;
+      return [];
     }
   }
 
   /** An unreadable record may have a newer schema version, so its entry does not count as stale. */
   isStale(entry: Entry, record: CollectionEntry<Value> | undefined): boolean {
-    return record?.error === undefined && this.storedEntryKeyOf(record) !== entry.keyText;
+    return record?.error === undefined && !this.storedEntryKeysOf(record).includes(entry.keyText);
+  }
+
+  #entryKeyOf(id: string, key: IndexKey): string {
+    const entryKey = this.groupOf(key) + id;
+    const [bytes, bytesMax] = [Buffer.byteLength(entryKey), storeLimits.keyBytesMax];
+    if (bytes <= bytesMax) return entryKey;
+    const message = `the entry of index ${this.name} has ${bytes} bytes with its prefix and id, over the limit of ${bytesMax}; index a shorter part or a hash`;
+    throw new KvorumError('TOO_LARGE', message, { details: { index: this.name, bytes, bytesMax } });
   }
 }

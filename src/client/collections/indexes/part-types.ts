@@ -8,7 +8,7 @@ import type { IndexPart } from './types.js';
 /** The parts of a query, which have been validated. */
 export interface QueryParts {
   readonly equals: readonly IndexPart[];
-  /** `start` and `end`, as far as they are given. */
+  /** `start`, `end` and `prefix`, as far as they are given. */
   readonly bounds: readonly (readonly [name: string, part: IndexPart])[];
 }
 

@@ -1,16 +1,16 @@
 // Queries one index in one snapshot. An entry is only a hint, because a writer without the declaration or a TTL may
 // have changed its record. Each record is therefore checked before it is returned.
 
-import { toByteString } from '../../../base/bytes.js';
+import { toByteString, toBytes } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import * as check from '../../arguments.js';
 import type { Entry } from '../../entry.js';
-import { remainingRange, toRangeSelection } from '../../keys/key-order.js';
+import { remainingRange, toRangeSelection, type KeyRange } from '../../keys/key-order.js';
 import type { CollectionEntry } from '../entry.js';
 import type { DeclaredIndex } from './layout.js';
-import { encodeCursor, type IndexQuery } from './query-arguments.js';
+import { encodeCursor, type IndexCountQuery, type IndexQuery } from './query-arguments.js';
 import type { IndexRegistry, Registration } from './registry.js';
-import { hasNoRecords, resolveEntries, type Records, type Snapshot } from './snapshot.js';
+import { hasNoRecords, resolveEntries, type ClientSnapshot, type Records, type Snapshot } from './snapshot.js';
 import type { IndexPage, IndexPart } from './types.js';
 
 /** With the extra entry that shows whether more follow, this fills one response of a range. */
@@ -47,7 +47,13 @@ export class IndexReader<Value> {
     const equals = (Array.isArray(key) ? key : [key]) as IndexPart[];
     const span = check.checkRange({ prefix: index.groupOf(equals) });
     let oldest: Match<Value> | undefined;
-    for await (const match of this.#matches({ span, parts: { equals, bounds: [] }, reverse: false, limit: Infinity }))
+    for await (const match of this.#matches({
+      span,
+      whole: span,
+      parts: { equals, bounds: [] },
+      reverse: false,
+      limit: Infinity,
+    }))
       if (oldest === undefined || match.entry.createRevision < oldest.entry.createRevision) oldest = match;
     if (oldest?.record.error !== undefined) throw oldest.record.error;
     return oldest?.record;
@@ -74,16 +80,59 @@ export class IndexReader<Value> {
     }
   }
 
+  /** `snapshot` must be the reader's own. */
+  async count(snapshot: ClientSnapshot, { span, parts, isApproximate }: IndexCountQuery): Promise<number> {
+    const index = this.#index;
+    let rest: KeyRange | undefined = span ?? this.#emptySpan();
+    const readEntries = (range: KeyRange, limit: number): Promise<Entry[]> =>
+      snapshot.range({ ...toRangeSelection(range), limit, keysOnly: true });
+    const [first, rights] = await Promise.all([
+      readEntries(rest, isApproximate ? 1 : batchEntriesMax),
+      this.#registry.rights(),
+    ]);
+    const [[storedState, ...registration]] = await Promise.all([
+      snapshot.getMany([index.stateKey, ...this.#registry.keysFor('query', rights)]),
+      index.partTypes.check(snapshot, parts, first[0]?.keyText),
+    ]);
+    await this.#requireBuilt(storedState, this.#registry.decode(registration));
+    if (isApproximate) return snapshot.count(toRangeSelection(rest));
+    let count = 0;
+    const seenIds = new Set<string>();
+    for (let entries = first; ; entries = await readEntries(rest, batchEntriesMax)) {
+      const ids = await this.#findCurrentIds(snapshot, entries);
+      if (index.isMultiKey) for (const id of ids) seenIds.add(id);
+      else count += ids.length;
+      const last = entries[batchEntriesMax - 1];
+      rest = last && remainingRange(rest, toByteString(last.key), false);
+      if (rest === undefined) return count + seenIds.size;
+    }
+  }
+
+  /**
+   * The ids of the entries that are not stale. Indexed writers remove the entries that they outdate, so an entry is
+   * current if its record has existed ever since the entry was written. The records are read only if one has not.
+   */
+  async #findCurrentIds(snapshot: ClientSnapshot, entries: readonly Entry[]): Promise<string[]> {
+    const index = this.#index;
+    const named = entries.flatMap((entry) => {
+      const id = index.idOf(entry);
+      return id === undefined ? [] : [{ id, key: index.recordPrefix + id, sinceRevision: entry.modRevision }];
+    });
+    if (await snapshot.haveAllExisted(named)) return named.map(({ id }) => id);
+    const { resolved } = await resolveEntries(snapshot, this.#records, index, entries);
+    return resolved.filter(({ entry, record }) => !index.isStale(entry, record)).map(({ id }) => id);
+  }
+
   /** `limit` is only the size of the first batch. The caller ends the iteration. */
   async *#matches({
     span,
+    whole,
     parts,
     reverse,
     limit,
   }: Omit<IndexQuery, 'readOptions'>): AsyncGenerator<Match<Value>, void, void> {
     const index = this.#index;
-    // A query that cannot match still needs a revision and a built index, so it reads a span that has no entries.
-    let rest = span ?? check.checkRange({ prefix: `${index.entryPrefix}\0` });
+    let rest = span ?? this.#emptySpan();
     for (let wanted = limit; ; wanted *= batchGrowthFactor) {
       const size = Math.min(wanted, batchEntriesMax);
       const bounds = toRangeSelection(rest);
@@ -98,13 +147,28 @@ export class IndexReader<Value> {
       ]);
       await this.#requireBuilt(storedState, this.#registry.decode(others));
       for (const { entry, record } of resolved)
-        if (record !== undefined && !index.isStale(entry, record))
+        if (record !== undefined && !index.isStale(entry, record) && !this.#isRepeat(entry, record, whole, reverse))
           yield { entry, record, isLast: entry === found.at(-1) };
       const last = found.length > size ? found[size - 1] : undefined;
       const next = last && remainingRange(rest, toByteString(last.key), reverse);
       if (next === undefined) return;
       rest = next;
     }
+  }
+
+  /** Whether the query meets another entry of the record first. The record shows this, so a cursor needs no list of ids. */
+  #isRepeat(entry: Entry, record: CollectionEntry<Value>, { start, end }: KeyRange, reverse: boolean): boolean {
+    if (!this.#index.isMultiKey) return false;
+    const own = toByteString(entry.key);
+    return this.#index
+      .storedEntryKeysOf(record)
+      .map((key) => toByteString(toBytes(key)))
+      .some((key) => (reverse ? key > own && (end === undefined || key < end) : key < own && key >= start));
+  }
+
+  /** A query that cannot match still needs a revision and a built index, so it reads a span that has no entries. */
+  #emptySpan(): KeyRange {
+    return check.checkRange({ prefix: `${this.#index.entryPrefix}\0` });
   }
 
   async #requireBuilt(storedState: Entry | undefined, { isInvalidated }: Registration): Promise<void> {

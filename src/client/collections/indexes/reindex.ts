@@ -129,32 +129,38 @@ export class Reindexer<Value> {
 
   /** The puts do not compare their records, so a busy record cannot delay them. At worst they add a stale entry. */
   async #addMissing(index: DeclaredIndex<Value>, batch: readonly Entry[], snapshot: ClientSnapshot): Promise<void> {
-    const wanted = batch.flatMap((stored) => {
-      const key = this.#entryKeyOf(index, stored);
-      return key === undefined ? [] : [{ stored, key }];
-    });
+    const wanted = batch.flatMap((stored) => this.#entryKeysOf(index, stored).map((key) => ({ stored, key })));
+    for (let at = 0; at < wanted.length; at += transactionEntriesMax)
+      await this.#addEntries(index, wanted.slice(at, at + transactionEntriesMax), snapshot);
+  }
+
+  async #addEntries(
+    index: DeclaredIndex<Value>,
+    wanted: readonly { readonly stored: Entry; readonly key: string }[],
+    snapshot: ClientSnapshot,
+  ): Promise<void> {
     const existing = await snapshot.getMany(wanted.map(({ key }) => key));
     const missing = wanted.filter((_, at) => existing[at] === undefined);
     if (missing.length === 0) return;
     await this.#client.clock.sleep(rereadDelayMs, { signal: this.#options.signal });
     const puts: { put: string; value: string }[] = [];
     for (const { stored, key } of missing) {
-      if (this.#entryKeyOf(index, stored) === key) puts.push({ put: key, value: '' });
+      if (this.#entryKeysOf(index, stored).includes(key)) puts.push({ put: key, value: '' });
       else this.#skipUnstable(index, stored.keyText.slice(this.#records.prefix.length));
     }
     if (puts.length > 0 && !this.#isCheckOnly) await this.#commit(index, puts);
     this.#added += puts.length;
   }
 
-  #entryKeyOf(index: DeclaredIndex<Value>, stored: Entry): string | undefined {
+  #entryKeysOf(index: DeclaredIndex<Value>, stored: Entry): string[] {
     const record = toRecord(this.#records, stored);
-    if (record === undefined) return undefined;
+    if (record === undefined) return [];
     try {
       if (!Buffer.from(stored.keyText).equals(stored.key)) throw new Error('its id is not valid UTF-8');
-      return index.entryKeyOf(record.id, record.value);
+      return index.entryKeysOf(record.id, record.value);
     } catch (error) {
       this.#skip(record.id, error instanceof Error ? error.message : String(error));
-      return undefined;
+      return [];
     }
   }
 
@@ -177,12 +183,14 @@ export class Reindexer<Value> {
   ): Promise<void> {
     const unchanged = stale.flatMap(({ id, record }) => {
       const isUnchanged = record !== undefined && record.modRevision <= (this.#startRevision ?? 0);
-      const key = isUnchanged ? index.storedEntryKeyOf(record) : undefined;
-      return key === undefined ? [] : [{ id, key }];
+      return isUnchanged ? index.storedEntryKeysOf(record).map((key) => ({ id, key })) : [];
     });
-    const existing = await snapshot.getMany(unchanged.map(({ key }) => key));
-    // A drop also removes entries, but it makes the run fail.
-    for (const [at, { id }] of unchanged.entries()) if (existing[at] === undefined) this.#skipUnstable(index, id);
+    while (unchanged.length > 0) {
+      const part = unchanged.splice(0, transactionEntriesMax);
+      const existing = await snapshot.getMany(part.map(({ key }) => key));
+      // A drop also removes entries, but it makes the run fail.
+      for (const [at, { id }] of part.entries()) if (existing[at] === undefined) this.#skipUnstable(index, id);
+    }
   }
 
   /** Deletes the stale entries, and returns whether a unique index has duplicates. */
@@ -204,7 +212,8 @@ export class Reindexer<Value> {
         await this.#removeStale(index, [...stale]);
       }
       for (const { entry, id, record } of index.isUnique ? resolved.filter((one) => !stale.has(one)) : []) {
-        const key = record !== undefined && record.error === undefined ? index.key(record.value) : undefined;
+        const keys = record !== undefined && record.error === undefined ? index.keysOf(record.value) : [];
+        const key = keys.find((one) => index.groupOf(one) + id === entry.keyText);
         if (key === undefined) continue;
         const prefix = index.groupOf(key);
         if (group?.prefix !== prefix) group = { prefix, first: entry, ids: [] };

@@ -4,7 +4,7 @@ import { KvorumError } from '../../../base/errors.js';
 import type { Revision } from '../../../kv/commands.js';
 import type { Kvorum } from '../../api.js';
 import type { Entry } from '../../entry.js';
-import type { RangeOptions, ReadOptions } from '../../options.js';
+import type { RangeOptions, RangeSelection, ReadOptions } from '../../options.js';
 import { findScopeControl } from '../../transactions/control.js';
 import type { RangeStep, TransactionScope } from '../../transactions/types.js';
 import type { CollectionEntry } from '../entry.js';
@@ -36,11 +36,13 @@ export interface ResolvedEntry<Value> {
 
 export class ClientSnapshot implements Snapshot {
   readonly #client: Kvorum;
+  readonly #needsQuorum: boolean;
   #options: ReadOptions;
 
   constructor(client: Kvorum, options: ReadOptions) {
     this.#client = client;
     this.#options = options;
+    this.#needsQuorum = (options.consistency ?? 'linearizable') === 'linearizable';
   }
 
   get revision(): Revision | undefined {
@@ -58,6 +60,30 @@ export class ClientSnapshot implements Snapshot {
 
   async peek(prefix: string): Promise<string | undefined> {
     return (await this.range({ prefix, limit: 1, keysOnly: true }))[0]?.keyText;
+  }
+
+  /** Must follow a range. */
+  count(selection: RangeSelection): Promise<number> {
+    return this.#client.count({ ...selection, ...this.#options });
+  }
+
+  /** Whether each key is known to have existed from its revision until now. No value is read. */
+  async haveAllExisted(keys: readonly { readonly key: string; readonly sinceRevision: Revision }[]): Promise<boolean> {
+    if (keys.length === 0) return true;
+    // Compares need a quorum, which the caller has chosen to do without.
+    if (!this.#needsQuorum) return false;
+    const compare = keys.map(({ key, sinceRevision }) => ({
+      key,
+      exists: true,
+      createRevision: { '<': sinceRevision + 1 },
+    }));
+    const { timeoutMs, signal } = this.#options;
+    try {
+      return (await this.#client.txn({ compare }, { timeoutMs, signal })).succeeded;
+    } catch (error) {
+      if (KvorumError.is(error, 'TOO_LARGE')) return false;
+      throw error;
+    }
   }
 
   async getMany(keys: readonly string[]): Promise<(Entry | undefined)[]> {

@@ -31,6 +31,12 @@ export function encodePart(part: unknown, name: string): string {
   throw invalidArgumentError(`${name} must be a string, a number, a boolean or a date, not ${found}`);
 }
 
+/** The common prefix of the parts that begin with `text`. */
+export function encodeTextPrefix(text: unknown, name: string): string {
+  if (typeof text === 'string') return `s${escapeText(text)}`;
+  throw invalidArgumentError(`${name} must be a string, not ${describeArgument(text)}`);
+}
+
 function escapeText(text: string): string {
   const hex = (character: string): string => character.charCodeAt(0).toString(16).padStart(2, '0');
   return text

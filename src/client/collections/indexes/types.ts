@@ -21,13 +21,28 @@ export interface IndexDefinition<Value> {
   readonly unique?: boolean | undefined;
 }
 
+/** The declaration of an index in which a record can have several keys. */
+export interface MultiKeyIndexDefinition<Value> {
+  /**
+   * Returns up to 64 distinct keys of a record, such as its tags. A key of one part needs no array of its own. As with
+   * `key`, the result must depend only on the value.
+   */
+  readonly keys: (value: Value) => readonly (IndexKey | IndexPart)[] | undefined;
+  /** Refuses a write that would give two records a common key. Default false. */
+  readonly unique?: boolean | undefined;
+}
+
 /** The indexes of a collection, at most 16. A name has 1 to 64 letters, digits, `_` or `-`. */
-export type IndexDefinitions<Value> = Readonly<Record<string, IndexDefinition<Value>>>;
+export type IndexDefinitions<Value> = Readonly<Record<string, IndexDefinition<Value> | MultiKeyIndexDefinition<Value>>>;
 
 /** The type of an index's keys. */
 export type IndexKeyOf<Index> = Index extends { readonly key: (value: never) => infer Key }
   ? Readonly<NonNullable<Key>>
-  : never;
+  : Index extends { readonly keys: (value: never) => readonly (infer Key)[] | undefined }
+    ? [Key] extends [IndexPart]
+      ? readonly [Key]
+      : Readonly<Key>
+    : never;
 
 /** The names of the unique indexes. */
 export type UniqueIndexName<Indexes> = {
@@ -38,8 +53,8 @@ export type UniqueIndexName<Indexes> = {
 export type IndexLookup<Key> = Key | (Key extends readonly [infer Part] ? Part : never);
 
 /**
- * Selects index keys. `equals` gives their leading parts. `start` (inclusive) and `end` (exclusive) bound the next part.
- * Without any of them, the whole index is selected.
+ * Selects index keys. `equals` gives their leading parts. `start` (inclusive) and `end` (exclusive) bound the next part,
+ * or `prefix` gives the text with which it begins. Without any of them, the whole index is selected.
  */
 export type IndexSelection<Key, Leading extends readonly unknown[] = []> = Key extends readonly [
   infer Next,
@@ -48,9 +63,10 @@ export type IndexSelection<Key, Leading extends readonly unknown[] = []> = Key e
   ? | ((Leading extends [] ? { readonly equals?: readonly [] } : { readonly equals: Readonly<Leading> }) & {
         readonly start?: Next;
         readonly end?: Next;
+        readonly prefix?: Next extends string ? string : never;
       })
     | IndexSelection<Rest, [...Leading, Next]>
-  : { readonly equals: Readonly<Leading>; readonly start?: never; readonly end?: never };
+  : { readonly equals: Readonly<Leading>; readonly start?: never; readonly end?: never; readonly prefix?: never };
 
 /** The order and the extent of an index query. Records with equal keys are ordered by id. */
 export interface IndexPageOptions {
@@ -63,6 +79,15 @@ export interface IndexPageOptions {
    * revision, and fails with COMPACTED once that is older than the retained history.
    */
   readonly after?: string | undefined;
+}
+
+/** The options of `countBy`, beside its selection. */
+export interface IndexCountOptions {
+  /**
+   * Lets the cluster count the index's entries, which takes three requests however many there are. The result then
+   * includes stale entries, as of expired records, and a record counts once for each key that matches. Default false.
+   */
+  readonly approximate?: boolean | undefined;
 }
 
 /** The result of `page`. */

@@ -28,8 +28,12 @@ interface IndexChange<Value> {
   readonly isBuilt: boolean;
   /** Whether it is built or being built. */
   readonly hasState: boolean;
-  readonly oldKey: string | undefined;
-  readonly newKey: string | undefined;
+  readonly oldKeys: readonly string[];
+  readonly newEntries: readonly NewEntry[];
+}
+
+interface NewEntry {
+  readonly newKey: string;
   /** The entry `newKey` if it exists, and in a unique index all others with the same index key. */
   readonly existing: readonly Entry[];
 }
@@ -81,10 +85,8 @@ export class IndexWriter<Value> {
       if (accepts(stored)) {
         const record = toRecord(this.#records, stored);
         scope.delete(key);
-        for (const index of this.#indexes) {
-          const entryKey = index.storedEntryKeyOf(record);
-          if (entryKey !== undefined) scope.delete(entryKey);
-        }
+        for (const index of this.#indexes)
+          for (const entryKey of index.storedEntryKeysOf(record)) scope.delete(entryKey);
       }
       return stored;
     };
@@ -98,7 +100,8 @@ export class IndexWriter<Value> {
   ): Promise<void> {
     const { prefix } = this.#records;
     const staleEntries: Entry[] = [];
-    for (const change of changes) staleEntries.push(...(await this.#claim(scope, id, change)));
+    for (const change of changes)
+      for (const entry of change.newEntries) staleEntries.push(...(await this.#claim(scope, id, change, entry)));
     const mayBeFirst = stored === undefined && changes.some(({ isBuilt }) => !isBuilt);
     const isFirst = mayBeFirst && (await this.#isEmpty(scope));
     const undeclared =
@@ -106,9 +109,10 @@ export class IndexWriter<Value> {
     const missed = undeclared.length === 0 ? [] : await this.#registry.filterWritable(undeclared);
     scope.put(prefix + id, bytes, expiry);
     for (const { key } of staleEntries) scope.delete(key);
-    for (const { index, isBuilt, oldKey, newKey, existing } of changes) {
-      if (oldKey !== undefined && oldKey !== newKey) scope.delete(oldKey);
-      if (newKey !== undefined && !existing.some(({ keyText }) => keyText === newKey)) scope.put(newKey, '');
+    for (const { index, isBuilt, oldKeys, newEntries } of changes) {
+      for (const oldKey of oldKeys) if (!newEntries.some(({ newKey }) => newKey === oldKey)) scope.delete(oldKey);
+      for (const { newKey, existing } of newEntries)
+        if (!existing.some(({ keyText }) => keyText === newKey)) scope.put(newKey, '');
       if (isFirst && !isBuilt) scope.put(index.stateKey, index.encodeState(index.builtState));
     }
     if (registration === undefined) return;
@@ -136,12 +140,13 @@ export class IndexWriter<Value> {
     const keys = [this.#records.prefix + id];
     const prefixes: string[] = [];
     const planned = this.#indexes.map((index) => {
-      const newKey = index.entryKeyOf(id, value);
-      const target = index.isUnique ? newKey?.slice(0, -id.length) : newKey;
+      const targets = index
+        .entryKeysOf(id, value)
+        .map((newKey) => ({ newKey, target: index.isUnique ? newKey.slice(0, -id.length) : newKey }));
       control.addIndex(index.stateKey, index.entryPrefix);
       keys.push(index.stateKey);
-      if (target !== undefined) (index.isUnique ? prefixes : keys).push(target);
-      return { index, newKey, target };
+      for (const { target } of targets) (index.isUnique ? prefixes : keys).push(target);
+      return { index, targets };
     });
     const rights = this.#registry.rights();
     const registryKeys = this.#registry.keysFor('change', rights instanceof Promise ? await rights : rights);
@@ -153,13 +158,13 @@ export class IndexWriter<Value> {
       const record = toRecord(this.#records, stored);
       const registration =
         registryKeys.length === 0 ? undefined : this.#registry.decode(registryKeys.map((key) => found.get(key)?.[0]));
-      const changes = planned.flatMap(({ index, newKey, target }) => {
+      const changes = planned.flatMap(({ index, targets }) => {
         const state = index.decodeState(found.get(index.stateKey)?.[0]);
         if (state === 'drop') return [];
-        const existing = found.get(target ?? '') ?? [];
+        const newEntries = targets.map(({ newKey, target }) => ({ newKey, existing: found.get(target) ?? [] }));
         const isBuilt = index.isBuilt(state) && registration?.isInvalidated !== true;
         return [
-          { index, isBuilt, hasState: state !== undefined, oldKey: index.storedEntryKeyOf(record), newKey, existing },
+          { index, isBuilt, hasState: state !== undefined, oldKeys: index.storedEntryKeysOf(record), newEntries },
         ];
       });
       return { stored, changes, registration };
@@ -170,11 +175,12 @@ export class IndexWriter<Value> {
   async #claim(
     scope: TransactionScope,
     id: string,
-    { index, oldKey, newKey, existing }: IndexChange<Value>,
+    { index, oldKeys }: IndexChange<Value>,
+    { newKey, existing }: NewEntry,
   ): Promise<Entry[]> {
     const others = existing.filter(({ keyText }) => keyText !== newKey);
     // A duplicate that `reindex` has found must not block changes to the other fields of its records.
-    const isHolder = oldKey === newKey && others.length < existing.length;
+    const isHolder = oldKeys.includes(newKey) && others.length < existing.length;
     if (others.length === 0 || isHolder) return [];
     const { resolved } = await resolveEntries(scopeSnapshot(scope), this.#records, index, others);
     const holder = resolved.find(({ entry, record }) => !index.isStale(entry, record))?.id;
