@@ -359,6 +359,8 @@ export interface ChangeAccessOperation {
   readonly changes: readonly AccessChange[];
   /** The result is CONFLICT unless the access table has this version. */
   readonly ifVersion?: number;
+  /** The leader proposes the change even if no root user can sign in afterwards. */
+  readonly force?: true;
 }
 
 /**

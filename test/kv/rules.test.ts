@@ -85,6 +85,7 @@ describe('operations', () => {
       'largeBulkDelete',
       'etcdOption',
       'slidingLogin',
+      'forcedAccess',
       'renewalRights',
       'ttlLease',
       'ttlLeaseEviction',

@@ -40,6 +40,7 @@ import type {
   CreateTokenOptions,
   ListTokensOptions,
   NewToken,
+  RevokeTokenOptions,
 } from './types.js';
 
 /** One public call. Its requests share a deadline. */
@@ -142,9 +143,9 @@ export class AccessClient implements Access {
     return { token: text, id, user, expiresMs };
   }
 
-  async revokeToken(id: string, options?: CallOptions): Promise<void> {
+  async revokeToken(id: string, options?: RevokeTokenOptions): Promise<void> {
     const change = { kind: 'revokeToken', id: given.checkText(id, 'a token id') } as const;
-    await this.#commitChanges(this.#beginCall('revokeToken', options), [change]);
+    await this.#commitChanges(this.#beginCall('revokeToken', options, ['force']), [change]);
   }
 
   async tokens(options?: ListTokensOptions): Promise<readonly AccessToken[]> {
@@ -249,7 +250,7 @@ export class AccessClient implements Access {
   }
 
   #beginChange(name: string, options: AccessChangeOptions | undefined): AccessCall {
-    const call = this.#beginCall(name, options, ['ifVersion']);
+    const call = this.#beginCall(name, options, ['ifVersion', 'force']);
     if (call.options.ifVersion !== undefined) given.checkInteger(call.options.ifVersion, 'ifVersion', 0);
     return call;
   }
@@ -266,11 +267,14 @@ export class AccessClient implements Access {
 
   async #commitChanges(call: AccessCall, changes: readonly AccessChange[]): Promise<AccessVersion> {
     changes.forEach(checkAccessChange);
-    const { ifVersion } = call.options;
+    const { ifVersion, force = false } = call.options;
+    if (typeof force !== 'boolean')
+      throw check.invalidArgumentError(`force must be true or false, not ${check.describeArgument(force)}`);
     const operation: ChangeAccessOperation = {
       kind: 'changeAccess',
       changes,
       ...(ifVersion === undefined ? {} : { ifVersion }),
+      ...(force && { force }),
     };
     const bytes = changeAccessCodec.sizeBytes(operation);
     if (bytes > kvLimits.transactionBytesMax) {

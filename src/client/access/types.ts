@@ -107,8 +107,17 @@ export interface AccessDefinitions {
   readonly roles: readonly AccessRoleDefinition[];
 }
 
+/** Options of `revokeToken`, and of a change to users or roles. */
+export interface RevokeTokenOptions extends CallOptions {
+  /**
+   * Allows a change that leaves no root user with a password or an unexpired token. By default it fails with
+   * INVALID_ARGUMENT, unless the caller has a certificate or a JWT and stays root. Needs format level 14.
+   */
+  readonly force?: boolean | undefined;
+}
+
 /** Options of a change to users or roles. */
-export interface AccessChangeOptions extends CallOptions {
+export interface AccessChangeOptions extends RevokeTokenOptions {
   /** Fails with CONFLICT, and changes nothing, unless the table has this version. */
   readonly ifVersion?: number;
 }
@@ -324,7 +333,7 @@ export interface Access {
    * await kv.access.revokeToken(id);
    * ```
    */
-  revokeToken(id: string, options?: CallOptions): Promise<void>;
+  revokeToken(id: string, options?: RevokeTokenOptions): Promise<void>;
 
   /**
    * Lists tokens, sorted by id. An expired token is listed until its user gets a new one.

@@ -72,6 +72,7 @@ const featureDescriptions: Readonly<Record<CommandFeature, string>> = {
   guard: 'a write with a guard',
   etcdOption: `a value over ${kvLimits.valueBytesMax} bytes or an option of the etcd API`,
   slidingLogin: 'extending a login',
+  forcedAccess: 'forcing an access change',
   ttlLease: 'a TTL lease or an increment step with a TTL',
   longTtl: 'a TTL of more than 30 days',
   boundedIncrement: 'an increment with min or max',

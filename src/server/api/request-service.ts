@@ -7,6 +7,7 @@ import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import { entryLimits } from '../../wire/limits.js';
+import { checkLockout } from '../access/lockout.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { isStorageFailure, type Caller } from './caller.js';
 import { EarlyRenewals } from './early-renewals.js';
@@ -206,8 +207,22 @@ export class RequestService {
       this.restoreQuorum.checkWrite() ??
       checkCommandLevel(command, formatLevel, isNewest, formatSupport) ??
       checkPrincipalLevel(caller, formatLevel, isNewest, formatSupport) ??
+      this.checkLockout(command, caller, isNewest) ??
       this.checkSpace(command, isNewest)
     );
+  }
+
+  /** A retry of an applied change passes, because its client must learn that it took effect. */
+  private checkLockout(
+    { operation, session }: ClientCommand,
+    { principal }: Caller,
+    isNewest: boolean,
+  ): KvorumError | undefined {
+    const { stateMachine, env } = this.replica.context;
+    if (operation.kind !== 'changeAccess' || stateMachine.hasResult(session)) return undefined;
+    const error = checkLockout(stateMachine.access, operation, principal, env.clock.wallMs());
+    if (error === undefined || isNewest) return error;
+    return new KvorumError('UNAVAILABLE', 'the new leader has not applied the latest access changes yet; retry');
   }
 
   /**

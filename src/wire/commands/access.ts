@@ -1,6 +1,6 @@
 // Codecs for the access commands. The changes and the token use the encoding of kv/access/encoding.ts.
 //
-//   changeAccess:  flag 1: it has `ifVersion`. u16 count, the changes, then u64 ifVersion if flagged
+//   changeAccess:  flag 1: it has `ifVersion`; flag 2: `force`. u16 count, the changes, then u64 ifVersion if flagged
 //   login:         the token, then the password hash
 
 import { writeByteString, type ByteString } from '../../base/bytes.js';
@@ -11,16 +11,18 @@ import { extendsLogins } from '../../kv/format-level.js';
 import { addFeature, throwMalformed, type OperationCodec } from './layout.js';
 
 const hasIfVersionFlag = 1;
+const forceFlag = 2;
 
 export const changeAccessCodec: OperationCodec<ChangeAccessOperation> = {
   number: 20,
-  flags: ({ ifVersion }) => (ifVersion === undefined ? 0 : hasIfVersionFlag),
+  flags: ({ ifVersion, force }) => (ifVersion === undefined ? 0 : hasIfVersionFlag) | (force ? forceFlag : 0),
   sizeBytes: (operation) => encodeChangeAccess(operation).length,
   write: (into, at, operation) => void writeByteString(into, at, encodeChangeAccess(operation)),
   check: (bytes, at, end, flags, found) => {
-    if (flags > hasIfVersionFlag) throwMalformed(`a changeAccess has invalid flags ${flags}`);
+    if (flags > (hasIfVersionFlag | forceFlag)) throwMalformed(`a changeAccess has invalid flags ${flags}`);
     const from = new AccessReader(bytes, at, end);
     if (extendsLogins(readChangeAccess(from, flags))) addFeature(found, 'slidingLogin');
+    if (flags & forceFlag) addFeature(found, 'forcedAccess');
     return from.offset;
   },
   read: (bytes, at, flags) => readChangeAccess(new AccessReader(bytes, at, bytes.length), flags),
@@ -34,7 +36,12 @@ function encodeChangeAccess({ changes, ifVersion }: ChangeAccessOperation): Byte
 
 function readChangeAccess(from: AccessReader, flags: number): ChangeAccessOperation {
   const changes = Array.from({ length: from.readUint(2, accessLimits.changesMax) }, () => from.readCheckedChange());
-  return { kind: 'changeAccess', changes, ...(flags === hasIfVersionFlag ? { ifVersion: from.readUint(8) } : {}) };
+  return {
+    kind: 'changeAccess',
+    changes,
+    ...(flags & hasIfVersionFlag ? { ifVersion: from.readUint(8) } : {}),
+    ...(flags & forceFlag ? { force: true } : {}),
+  };
 }
 
 /** The initial access of a bootstrap record: the fields of a `changeAccess`, as base64. */

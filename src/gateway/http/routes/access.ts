@@ -8,7 +8,7 @@ import { userLimitNames } from '../../../kv/access/model.js';
 import { omitUndefined } from '../../../client/internal.js';
 import { parseCondition, entityTag } from '../headers.js';
 import { allowFloatNotation } from '../json-body.js';
-import { callParameters } from '../parameters.js';
+import { callParameters, flagSchema } from '../parameters.js';
 import { invalidArgumentError } from '../problem.js';
 import { jsonReply, type Json, type Reply } from '../reply.js';
 import { defineRoute, type Route } from '../route.js';
@@ -16,6 +16,10 @@ import { countSchema, openApiComponent } from '../schemas.js';
 import { bytesFields, arraySchema, mergeBase64Fields } from '../transaction-document.js';
 
 const bodyBytesMax = 4 * 1_048_576;
+
+export const forceSchema = flagSchema(
+  'Allows a change that leaves no root user with a password or an unexpired token.',
+);
 
 const grantSchema = openApiComponent(
   'AccessGrant',
@@ -87,7 +91,7 @@ export const accessRoutes: readonly Route[] = [
     operationId: 'replaceAccess',
     summary: 'Replace all users and roles atomically',
     description: 'Users that stay keep their passwords and tokens. If-Match takes the version of the table.',
-    parameters: callParameters,
+    parameters: { force: forceSchema, ...callParameters },
     headers: ['If-Match'],
     body: { bytesMax: bodyBytesMax, schema: tableSchema },
     responses: {
@@ -97,7 +101,7 @@ export const accessRoutes: readonly Route[] = [
       },
       412: { description: 'The table has another version. Nothing was changed.' },
     },
-    async handle({ backend, request, callOptions: { principal, timeoutMs }, jsonBody }) {
+    async handle({ backend, request, callOptions: { principal, timeoutMs }, parameters: { force }, jsonBody }) {
       const condition = parseCondition(request.headers);
       const ifVersion = condition?.kind === 'modRevision' ? condition.revision : jsonBody.version;
       if (jsonBody.version !== undefined && jsonBody.version !== ifVersion)
@@ -107,7 +111,7 @@ export const accessRoutes: readonly Route[] = [
       const replaced = await backend.withClient(principal, async ({ access }) => {
         if (jsonBody.isEnabled !== undefined && jsonBody.isEnabled !== (await access.whoami({ timeoutMs })).isEnabled)
           throw invalidArgumentError('PUT /v1/access cannot change isEnabled; use kvorum access enable or disable');
-        return access.replace(jsonBody as AccessDefinitions, { ...omitUndefined({ ifVersion }), timeoutMs });
+        return access.replace(jsonBody as AccessDefinitions, { ...omitUndefined({ ifVersion }), force, timeoutMs });
       });
       return versionedReply(replaced);
     },

@@ -6,6 +6,7 @@ import { callParameters, integerSchema } from '../parameters.js';
 import { jsonReply } from '../reply.js';
 import { defineRoute, type Route } from '../route.js';
 import { countSchema, openApiComponent } from '../schemas.js';
+import { forceSchema } from './access.js';
 
 const tokenIdSchema = z.string().describe('Identifies the token. It is not secret.');
 const expiresMsSchema = countSchema.optional().describe('In Unix milliseconds. Absent if the token does not expire.');
@@ -77,16 +78,16 @@ export const tokenRoutes: readonly Route[] = [
     path: '/v1/access/tokens/{id}',
     operationId: 'revokeToken',
     summary: 'Revoke a token, and close the connections that use it',
-    parameters: { id: tokenIdSchema, ...callParameters },
+    parameters: { id: tokenIdSchema, force: forceSchema, ...callParameters },
     responses: {
       200: {
         description: 'The token was revoked.',
         schema: openApiComponent('RevokedToken', z.object({ id: tokenIdSchema })),
       },
     },
-    async handle({ backend, callOptions: { principal, timeoutMs }, parameters }) {
-      await backend.withClient(principal, ({ access }) => access.revokeToken(parameters.id, { timeoutMs }));
-      return jsonReply({ id: parameters.id });
+    async handle({ backend, callOptions: { principal, timeoutMs }, parameters: { id, force } }) {
+      await backend.withClient(principal, ({ access }) => access.revokeToken(id, { force, timeoutMs }));
+      return jsonReply({ id });
     },
   }),
 ];

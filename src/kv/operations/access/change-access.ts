@@ -18,14 +18,20 @@ export const changeAccess: OperationRule<ChangeAccessOperation> = {
     // This operation touches no key.
   },
 
-  apply({ txn, tables: { access } }, context, { changes, ifVersion }) {
+  apply({ txn, tables: { access }, formatSupport }, context, { changes, ifVersion }) {
     const { version } = access.state;
     if (ifVersion !== undefined && ifVersion !== version) return txn.buildResult('CONFLICT', version);
     const reject = (rejection: AccessRejection, position: number): CachedResult => {
       access.rollBack();
       return txn.buildResult('INVALID_ARGUMENT', packRejection(rejection, position));
     };
-    const edit = new AccessEdit(access, principalToUserName(context.principal), context.wallTimeMs);
+    const countsPasswordAsRight = formatSupport.commandLevels.forcedAccess <= context.formatLevel;
+    const edit = new AccessEdit(
+      access,
+      principalToUserName(context.principal),
+      context.wallTimeMs,
+      countsPasswordAsRight,
+    );
     for (const [position, one] of changes.entries()) {
       const rejection = edit.apply(one);
       if (rejection !== undefined) return reject(rejection, position);

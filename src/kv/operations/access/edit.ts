@@ -26,12 +26,14 @@ export class AccessEdit {
   /** The user that sent the command. */
   private readonly callerName: string | undefined;
   private readonly wallTimeMs: number;
+  private readonly countsPasswordAsRight: boolean;
   private isEnabled: boolean;
   private changesDefinitions = false;
   private revokesRights = false;
 
-  constructor(table: AccessTable, callerName: string | undefined, wallTimeMs: number) {
+  constructor(table: AccessTable, callerName: string | undefined, wallTimeMs: number, countsPasswordAsRight = false) {
     this.table = table;
+    this.countsPasswordAsRight = countsPasswordAsRight;
     this.callerName = callerName;
     this.wallTimeMs = wallTimeMs;
     this.isEnabled = table.state.isEnabled;
@@ -155,6 +157,7 @@ export class AccessEdit {
   private setPassword({ name, passwordHash }: Pick<User, 'name' | 'passwordHash'>): EditResult {
     const user = this.table.users.get(name);
     if (user === undefined) return 'unknownUser';
+    this.revokesRights ||= this.countsPasswordAsRight && passwordHash === undefined;
     this.table.put({ kind: 'user', user: { ...user, passwordHash } });
     this.changesDefinitions = true;
     return this.revoke(this.listLogins(name));
