@@ -5,8 +5,12 @@ import type { WebSocketNetwork } from '../../transport/websocket-network.js';
 import type { Backend } from '../backend.js';
 
 /** From `kvorum dev` to a node. */
-export interface DevIsolationCommand {
-  readonly isIsolated: boolean;
+export type DevCommand = { readonly isIsolated: boolean } | { readonly probeId: number; readonly timeoutMs: number };
+
+/** The response to a probe. A node sends it only if a quorum has confirmed that it has applied every committed entry. */
+export interface DevProbeResult {
+  readonly probeId: number;
+  readonly leaderId: string | undefined;
 }
 
 /** From a node to `kvorum dev`, once it obeys commands and whenever this changes. */
@@ -28,7 +32,15 @@ export function createDevExtension(origin: string): DevExtension {
 }
 
 function connectToDevProcess(backend: Backend, network: WebSocketNetwork): { stop(): void } {
-  const obey = (command: DevIsolationCommand): void => network.setIsolated(command.isIsolated);
+  // The callback takes the error of a closed channel, which stops the node anyway.
+  const send = (message: DevRaftStatus | DevProbeResult): void => void process.send?.(message, () => undefined);
+  const obey = (command: DevCommand): void => {
+    if ('isIsolated' in command) return network.setIsolated(command.isIsolated);
+    backend.awaitReadBarrier(command.timeoutMs).then(
+      () => send({ probeId: command.probeId, leaderId: backend.cluster()?.leaderId }),
+      () => undefined,
+    );
+  };
   process.on('message', obey);
   process.channel?.unref();
   let last: DevRaftStatus | undefined;
@@ -36,8 +48,7 @@ function connectToDevProcess(backend: Backend, network: WebSocketNetwork): { sto
     const { term = 0, leaderId } = backend.cluster() ?? {};
     if (term === last?.term && leaderId === last.leaderId) return;
     last = { term, leaderId };
-    // The callback takes the error of a closed channel, which stops the node anyway.
-    process.send?.(last, () => undefined);
+    send(last);
   }, reportIntervalMs).unref();
   return {
     stop: () => {

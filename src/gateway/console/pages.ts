@@ -71,7 +71,8 @@ async function pageReply({ method, path, headers: given }: ApiRequest, config: P
   if (mediaType === undefined) return jsonReply(config);
   const { uncompressed, gzipped, etag } = await loadPageFile(name);
   const { devOrigin, nodeId } = config;
-  const controls = devOrigin === undefined || nodeId === undefined ? '' : `; connect-src 'self' ${devOrigin}`;
+  // The controls get another port when `kvorum dev` is restarted under an open page.
+  const controls = devOrigin === undefined || nodeId === undefined ? '' : "; connect-src 'self' http://127.0.0.1:*";
   const headers = {
     'content-type': mediaType,
     'content-security-policy': `default-src 'self'; frame-ancestors 'none'${controls}`,

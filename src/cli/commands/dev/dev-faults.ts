@@ -2,7 +2,7 @@
 // so they work no matter which nodes are down.
 
 import { assertNever } from '../../../base/assert.js';
-import type { DevIsolationCommand, DevRaftStatus } from '../../../gateway/console/dev-link.js';
+import type { DevCommand, DevRaftStatus } from '../../../gateway/console/dev-link.js';
 import type { Fault, FaultControls } from '../../../gateway/console/local-server.js';
 import type { LocalCluster } from '../../../local/local-cluster.js';
 
@@ -100,7 +100,7 @@ export class DevFaults implements FaultControls {
   }
 
   private sendIsolationCommand(nodeId: string, isIsolated: boolean): void {
-    this.cluster.send(nodeId, { isIsolated } satisfies DevIsolationCommand);
+    this.cluster.send(nodeId, { isIsolated } satisfies DevCommand);
   }
 
   private recordSample(node: string, change: Partial<NodeStateSample>): void {

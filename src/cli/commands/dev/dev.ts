@@ -5,8 +5,8 @@ import { Option, type Command } from 'commander';
 import { existsSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { formatCount } from '../../../chaos/format.js';
-import { connect, type KvorumClient } from '../../../client/index.js';
-import type { DevRaftStatus } from '../../../gateway/console/dev-link.js';
+import { connect, KvorumError } from '../../../client/index.js';
+import type { DevProbeResult, DevRaftStatus } from '../../../gateway/console/dev-link.js';
 import type { LocalConsole } from '../../../gateway/console/local-server.js';
 import { membersMax } from '../../../server/config/node-config.js';
 import { escapeControls } from '../../../base/escapes.js';
@@ -147,12 +147,11 @@ interface DevDistance {
 class DevSession {
   private readonly cluster: LocalCluster;
   private readonly faults: DevFaults;
+  private readonly monitor: DevMonitor;
   private readonly roundTripMs: number | undefined;
   private localConsole: LocalConsole | undefined;
   private readonly startedAtMs = performance.now();
   private progress: Progress | undefined;
-  private client: KvorumClient | undefined;
-  private monitor: DevMonitor | undefined;
   private isReady = false;
   private exitCode: number | undefined;
   private firstSignalAtMs = -Infinity;
@@ -176,10 +175,11 @@ class DevSession {
       onLine: (nodeId, line) => this.onLogLine(nodeId, line),
       onExit: (nodeId, exit) => this.onExit(nodeId, exit),
       onStart: (nodeId) => this.faults.onNodeStarted(nodeId),
-      onMessage: (nodeId, message) => this.faults.onStatusReported(nodeId, message as DevRaftStatus),
+      onMessage: (nodeId, message) => this.onMessage(nodeId, message as DevRaftStatus | DevProbeResult),
       extraFlags: () => ['--dev-origin', this.localConsole?.origin ?? ''],
     });
     this.faults = new DevFaults(this.cluster, (nodeId) => this.restart(nodeId), printMessage);
+    this.monitor = new DevMonitor(this.cluster, printMessage);
   }
 
   stop(): void {
@@ -201,13 +201,13 @@ class DevSession {
     await Promise.race([this.waitUntilReady(), this.stopRequested]);
     const stopListening = this.listenForKeyPresses();
     await this.stopRequested;
-    this.monitor?.stop();
+    this.monitor.stop();
     this.progress.end();
     stopListening();
     this.localConsole.close();
     removeControlFile(directory);
     if (this.isReady) printMessage('stopping all nodes (press Ctrl-C again to exit immediately)');
-    await Promise.all([this.client?.close().catch(() => undefined), this.cluster.stopAll()]);
+    await this.cluster.stopAll();
     if (this.isReady) printMessage(`stopped; the data stays in ${displayPath(this.cluster.directory)}`);
     else if (this.exitCode === exitCodes.ok) printMessage('stopped before the cluster was ready');
     return this.exitCode ?? exitCodes.ok;
@@ -232,11 +232,6 @@ class DevSession {
   }
 
   private async waitUntilReady(): Promise<void> {
-    const { endpoints, tls } = this.cluster;
-    this.client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
-    // Shutdown began during the connect, so this client must be closed here.
-    if (this.exitCode !== undefined) return this.client.close();
-    this.monitor = new DevMonitor(this.cluster, this.client, printMessage);
     const leader = await this.monitor.waitForLeader();
     if (this.exitCode !== undefined || leader === undefined) return;
     this.isReady = true;
@@ -287,6 +282,11 @@ class DevSession {
     process.exit(exitCodes.interrupted);
   }
 
+  private onMessage(nodeId: string, message: DevRaftStatus | DevProbeResult): void {
+    if ('probeId' in message) this.monitor.onProbeResult(nodeId, message);
+    else this.faults.onStatusReported(nodeId, message);
+  }
+
   private onLogLine(nodeId: string, line: string): void {
     if (this.exitCode !== undefined) return;
     const text = `${nodeId}: ${formatLogLine(line)}`;
@@ -305,7 +305,7 @@ class DevSession {
       return;
     }
     printMessage(colorize('yellow', `${nodeId} ended ${how}${process.stdin.isTTY ? '; press r to restart it' : ''}`));
-    this.reportIfRejected(this.monitor?.reportLeaderAfterExit());
+    this.reportIfRejected(this.monitor.reportLeaderAfterExit());
   }
 
   /** Handles single key presses if stdin is a terminal. Returns a function that restores the terminal. */
@@ -347,15 +347,14 @@ class DevSession {
     }
   }
 
-  private reportIfRejected(work: Promise<void> | undefined): void {
-    work?.catch((error: unknown) =>
+  private reportIfRejected(work: Promise<void>): void {
+    work.catch((error: unknown) =>
       printMessage(colorize('red', escapeControls(error instanceof Error ? error.message : String(error)))),
     );
   }
 
   private async killLeader(): Promise<void> {
-    const status = await this.client?.status({ timeoutMs: 1_000 });
-    const leader = status && this.monitor?.findLocalLeader(status);
+    const leader = await this.monitor.findLeader();
     if (leader === undefined) {
       printMessage('there is no leader to kill at the moment');
       return;
@@ -372,14 +371,20 @@ class DevSession {
   private restart(nodeId: string): void {
     printMessage(`restarting ${nodeId}`);
     this.cluster.start(nodeId);
-    this.reportIfRejected(this.monitor?.reportWhenCaughtUp(nodeId));
+    this.reportIfRejected(this.monitor.reportWhenCaughtUp(nodeId));
   }
 
   private async showStatus(): Promise<void> {
-    const status = await this.client?.status({ timeoutMs: 1_000 });
-    if (status === undefined) return;
-    for (const line of statusLines(status)) await writeLine(line);
-    await writeLine(assessHealth(status).summary);
+    const { endpoints, tls } = this.cluster;
+    await using client = await connect({ endpoints, tls, lazy: true, timeoutMs: 1_000 });
+    try {
+      const status = await client.status();
+      for (const line of [...statusLines(status), assessHealth(status).summary]) await writeLine(line);
+    } catch (error) {
+      if (!KvorumError.is(error, 'DENIED')) throw error;
+      for (const { node, role, term } of this.faults.state().nodes) await writeLine(`${node}: ${role}, term ${term}`);
+      await writeLine(`access control is on, so run ${commandName()} status as a user to see more`);
+    }
   }
 }
 

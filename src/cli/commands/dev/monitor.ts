@@ -1,26 +1,28 @@
 // Monitors the cluster of `kvorum dev`. Reports the leader after a node exits, when a restarted node has
-// caught up, and when the majority is lost.
+// caught up, and when the majority is lost. It asks the nodes over their IPC channels, so it needs no credentials, and
+// cannot mistake another cluster on the same ports for its own.
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { formatDuration } from '../../../base/units.js';
-import { KvorumError, type ClusterStatus, type KvorumClient } from '../../../client/index.js';
+import type { DevCommand, DevProbeResult } from '../../../gateway/console/dev-link.js';
 import type { LocalCluster } from '../../../local/local-cluster.js';
 import { hasNodeName } from '../../../wire/node-id.js';
 
 const pollMs = 50;
-const callTimeoutMs = 1_000;
+const probeTimeoutMs = 1_000;
 
 export class DevMonitor {
   private readonly cluster: LocalCluster;
-  private readonly client: KvorumClient;
   private readonly report: (line: string) => void;
+  private readonly onResultByProbeId = new Map<number, (nodeId: string, leader: string | undefined) => void>();
+  private nextProbeId = 0;
   private leader: string | undefined;
   private isPolling = false;
   private isStopped = false;
 
   /** `report` prints a line for the user. */
-  constructor(cluster: LocalCluster, client: KvorumClient, report: (line: string) => void) {
+  constructor(cluster: LocalCluster, report: (line: string) => void) {
     this.cluster = cluster;
-    this.client = client;
     this.report = report;
   }
 
@@ -29,20 +31,24 @@ export class DevMonitor {
     this.isStopped = true;
   }
 
+  onProbeResult(nodeId: string, { probeId, leaderId = '' }: DevProbeResult): void {
+    // A replacement member's ID has a suffix.
+    this.onResultByProbeId.get(probeId)?.(nodeId, this.cluster.nodes.find(({ id }) => hasNodeName(leaderId, id))?.id);
+  }
+
+  /** The node that leads a quorum now, or `undefined` if none confirms that within a second. */
+  findLeader(): Promise<string | undefined> {
+    return this.probe((nodeId, leader) => nodeId === leader);
+  }
+
   /**
    * Waits for a leader that serves requests. Returns `undefined` if the majority is down or the monitor has
    * stopped.
    */
   async waitForLeader(): Promise<string | undefined> {
     while (!this.isStopped && this.hasMajority) {
-      const leader = await this.pollOnce(async () => {
-        // A linearizable read proves that the leader has a quorum and has applied all committed entries.
-        await this.client.get('kvorum dev', { timeoutMs: callTimeoutMs });
-        return this.findLocalLeader(await this.client.status({ timeoutMs: callTimeoutMs }));
-      });
-      if (leader === undefined) continue;
-      this.leader = leader;
-      return leader;
+      const leader = await this.findLeader();
+      if (leader !== undefined) return (this.leader = leader);
     }
     return undefined;
   }
@@ -53,33 +59,22 @@ export class DevMonitor {
     if (this.isPolling) return;
     this.isPolling = true;
     const [before, startedAt] = [this.leader, performance.now()];
-    try {
-      const leader = await this.waitForLeader();
-      if (this.isStopped) return;
-      if (leader === undefined) this.report(this.describeLostQuorum());
-      else if (leader === before) this.report(`${leader} is still the leader`);
-      else this.report(`${leader} is the leader after ${formatTimeSince(startedAt)}`);
-    } finally {
-      this.isPolling = false;
-    }
+    const leader = await this.waitForLeader();
+    this.isPolling = false;
+    if (this.isStopped) return;
+    if (leader === undefined) this.report(this.describeLostQuorum());
+    else if (leader === before) this.report(`${leader} is still the leader`);
+    else this.report(`${leader} is the leader after ${formatTimeSince(startedAt)}`);
   }
 
   /** Reports when a restarted node has applied everything that the leader has committed. */
   async reportWhenCaughtUp(nodeId: string): Promise<void> {
     const startedAt = performance.now();
     while (!this.isStopped && this.cluster.isRunning(nodeId)) {
-      const leader = await this.pollOnce(async () => {
-        const status = await this.client.status({ timeoutMs: callTimeoutMs });
-        const own = status.nodes.find(({ id }) => hasNodeName(id, nodeId));
-        const leading = status.nodes.find(({ id }) => id === status.leader);
-        const isNew = own?.pid === this.cluster.pid(nodeId) && own?.state === 'running';
-        const isCaughtUp = (own?.appliedIndex ?? 0) >= (leading?.commitIndex ?? Number.POSITIVE_INFINITY);
-        return isNew && isCaughtUp ? this.findLocalLeader(status) : undefined;
-      });
+      const leader = await this.probe((respondingId) => respondingId === nodeId);
       if (leader === undefined) continue;
       this.leader = leader;
-      this.report(`${nodeId} is ready again after ${formatTimeSince(startedAt)}; ${leader} is the leader`);
-      return;
+      return this.report(`${nodeId} is ready again after ${formatTimeSince(startedAt)}; ${leader} is the leader`);
     }
   }
 
@@ -95,26 +90,21 @@ export class DevMonitor {
     return `${this.runningCount} of ${this.cluster.nodes.length} nodes are running, which is not a majority: reads and writes wait until more are restarted`;
   }
 
-  /**
-   * The leader, if it is one of our processes. Another cluster may hold the ports, in which case our nodes
-   * are about to exit with an error. It is returned by its name, since a replacement member's ID has a suffix.
-   */
-  findLocalLeader({ leader, nodes }: ClusterStatus): string | undefined {
-    const name = this.cluster.nodes.find(({ id }) => hasNodeName(leader ?? '', id))?.id;
-    if (name === undefined) return undefined;
-    return nodes.some(({ id, pid }) => id === leader && pid === this.cluster.pid(name)) ? name : undefined;
-  }
-
-  /** Returns the result of `attempt`. If it has none or fails, waits briefly and returns `undefined`. */
-  private async pollOnce(attempt: () => Promise<string | undefined>): Promise<string | undefined> {
-    try {
-      const found = await attempt();
-      if (found !== undefined) return found;
-    } catch (error) {
-      if (!KvorumError.is(error)) throw error;
+  /** The leader in the first result that `isWanted`. The probe is repeated, because a starting node misses it. */
+  private async probe(isWanted: (nodeId: string, leader: string) => boolean): Promise<string | undefined> {
+    const probeId = this.nextProbeId++;
+    const { promise, resolve } = Promise.withResolvers<string>();
+    this.onResultByProbeId.set(probeId, (nodeId, leader) => {
+      if (leader !== undefined && isWanted(nodeId, leader)) resolve(leader);
+    });
+    let leader: string | undefined;
+    for (let leftMs = probeTimeoutMs; leftMs > 0 && leader === undefined && !this.isStopped; leftMs -= pollMs) {
+      for (const { id } of this.cluster.nodes)
+        this.cluster.send(id, { probeId, timeoutMs: leftMs } satisfies DevCommand);
+      leader = await Promise.race([promise, sleep(pollMs, undefined)]);
     }
-    await new Promise((resolve) => setTimeout(resolve, pollMs));
-    return undefined;
+    this.onResultByProbeId.delete(probeId);
+    return leader;
   }
 }
 
