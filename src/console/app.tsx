@@ -5,6 +5,7 @@ import { useEffect } from 'preact/hooks';
 import { AccessScreen } from './access/screen.js';
 import { ClusterScreen, HealthBadge } from './cluster/screen.js';
 import { status } from './data/cluster.js';
+import { identityNumber } from './data/identity.js';
 import { linkTo, route } from './data/route.js';
 import {
   apiBase,
@@ -22,7 +23,7 @@ import { KitScreen } from './kit/screen.js';
 import { LocksScreen } from './locks.js';
 import { ActionOverlay } from './ui/action.js';
 import { EmptyState, Notice } from './ui/parts.js';
-import { SignIn, signOut } from './ui/sign-in.js';
+import { SignIn, signOut, SignOutFailure } from './ui/sign-in.js';
 import { theme, toggleTheme } from './ui/theme.js';
 import { UsageScreen } from './usage.js';
 
@@ -66,7 +67,6 @@ export function App(): VNode {
   const screen = screens.find(({ name }) => name === route.value.screen) ?? screens[0];
   useEffect(() => addEventListener('keydown', onShortcut), []);
   useEffect(() => void (document.title = `${screen.title} · kvorum`), [screen]);
-  const isLockedOut = currentUser.value === undefined && authRejection.value !== undefined;
   return (
     <div class="app">
       <aside>
@@ -93,7 +93,11 @@ export function App(): VNode {
       </aside>
       <main>
         <Banners />
-        {isLockedOut ? <EmptyState title="Not signed in">Sign in to see this cluster.</EmptyState> : <screen.View />}
+        {authRejection.value !== undefined ? (
+          <EmptyState title="Not signed in">Sign in to see this cluster.</EmptyState>
+        ) : (
+          <screen.View key={identityNumber.value} />
+        )}
       </main>
       <ActionOverlay />
       {isSignInOpen.value && <SignIn />}
@@ -151,6 +155,7 @@ function Banners(): VNode {
           </Notice>
         )
       )}
+      <SignOutFailure />
       {!isEnabled && (
         <p class="banner">
           Access control is off: anyone who can {user === 'anonymous' ? 'reach' : 'connect to'} this cluster has full

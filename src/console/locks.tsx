@@ -3,13 +3,13 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatDuration } from '../base/units.js';
-import { asApiError, getJson } from './data/api.js';
+import { getJson } from './data/api.js';
 import type { Lease, LeasePage } from './data/leases.js';
 import { useLoad } from './data/load.js';
-import { currentUser } from './data/session.js';
+import { currentUser, isRoot } from './data/session.js';
 import { encodeUtf8, readBytesField, formatKey } from './text/bytes.js';
 import { formatCount, pluralize } from './text/format.js';
-import { confirmAction, showToast } from './ui/action.js';
+import { confirmAction, reportFailure } from './ui/action.js';
 import {
   Badge,
   Card,
@@ -18,6 +18,7 @@ import {
   Heading,
   PrintableName,
   LoadResultView,
+  Pager,
   Table,
   WriteButton,
 } from './ui/parts.js';
@@ -40,11 +41,11 @@ function useLeasePage(kind: 'ordinary' | 'ttl', after: number): ReturnType<typeo
 
 /** The owners are read on their own, because a silent member delays them. Only root may read them. */
 function useOwners(after: number): readonly Lease[] {
-  const isRoot = currentUser.value?.isEnabled === false || currentUser.value?.roles.includes('root') === true;
+  const mayRead = isRoot(currentUser.value);
   const query = { kind: 'ordinary', after, limit: pageSize, owners: 'true' };
   const load = async (stop: AbortSignal): Promise<readonly Lease[]> =>
-    isRoot ? (await getJson<LeasePage>('/v1/leases', query, stop)).leases : [];
-  return useLoad(load, [after, isRoot], { pollIntervalMs: 2_000 }).data ?? [];
+    mayRead ? (await getJson<LeasePage>('/v1/leases', query, stop)).leases : [];
+  return useLoad(load, [after, mayRead], { pollIntervalMs: 2_000 }).data ?? [];
 }
 
 function Owner({ lease }: { readonly lease: Lease | undefined }): VNode {
@@ -66,46 +67,70 @@ export function LocksScreen(): VNode {
     ...lease,
     owner: owned.find(({ id }) => id === lease.id)?.owner,
   }));
+  // Without a name, locks are found through the leases of the page.
+  const isPartial = after > 0 || leases.data?.more === true || !isRoot(currentUser.value);
+  const scope = isPartial ? ' with the leases below' : '';
+  const noLocks = name === '' ? `No lock is held${scope}` : `The lock ${formatKey(encodeUtf8(name))} is not held`;
   const search = (
     <Form onSubmit={(field) => setName(field('name'))}>
-      <input type="search" name="name" aria-label="Lock name" placeholder="Open a lock by name" />
+      <input
+        type="search"
+        name="name"
+        aria-label="Lock name"
+        placeholder="Open a lock by name"
+        onInput={({ currentTarget }) => currentTarget.value === '' && setName('')}
+      />
     </Form>
   );
   return (
     <>
       <Heading title="Locks and leases" description="Holders, fencing tokens, wait queues and time left.">
-        {after > 0 && <button onClick={() => setAfter(0)}>First page</button>}
-        {leases.data?.more && <button onClick={() => setAfter(known.at(-1)?.id ?? 0)}>Next page</button>}
+        <LeasePager page={leases.data} after={after} onChange={setAfter} />
       </Heading>
       <Card title="Locks" toolbar={search}>
-        <LoadResultView result={locks}>{(data) => <LockTable locks={data.locks} leases={known} />}</LoadResultView>
+        <LoadResultView result={locks}>
+          {(data) =>
+            data.locks.length > 0 ? (
+              <LockTable locks={data.locks} leases={known} />
+            ) : (
+              <EmptyState title={noLocks}>Locks and elections appear here while a client holds them.</EmptyState>
+            )
+          }
+        </LoadResultView>
       </Card>
       <Card title="Leases">
-        <LoadResultView result={leases}>{() => <LeaseTable leases={known} />}</LoadResultView>
+        <LoadResultView result={leases}>{() => <LeaseTable leases={known} isFirstPage={after === 0} />}</LoadResultView>
       </Card>
       <TtlLeases />
     </>
   );
 }
 
+function LeasePager(props: {
+  readonly page: LeasePage | undefined;
+  readonly after: number;
+  readonly onChange: (after: number) => void;
+}): VNode {
+  const { page, after, onChange } = props;
+  const onNext = page?.more ? () => onChange(page.leases.at(-1)?.id ?? 0) : undefined;
+  return <Pager onBack={after > 0 ? () => onChange(0) : undefined} onNext={onNext} />;
+}
+
 /** TTL leases have their own pages, because they can far outnumber the leases of locks. */
 function TtlLeases(): VNode | null {
-  const [after, setAfter] = useState(0);
-  const { leases = [], more = false } = useLeasePage('ttl', after).data ?? {};
-  if (leases.length === 0 && after === 0) return null;
-  const paging = (
-    <>
-      {after > 0 && <button onClick={() => setAfter(0)}>First page</button>}
-      {more && <button onClick={() => setAfter(leases.at(-1)?.id ?? 0)}>Next page</button>}
-    </>
-  );
+  const [after, setAfter] = useState<number | undefined>(undefined);
+  const page = useLeasePage('ttl', after ?? 0);
+  if (!page.data?.leases.length && after === undefined) return null;
+  const paging = <LeasePager page={page.data} after={after ?? 0} onChange={setAfter} />;
   return (
     <Card title="Keys with a TTL" toolbar={paging}>
       <p class="muted">
         Keys with a similar deadline share a TTL lease, so it cannot be revoked here. Delete a key or change its TTL
         instead.
       </p>
-      <LeaseTable leases={leases} />
+      <LoadResultView result={page}>
+        {({ leases }) => <LeaseTable leases={leases} isFirstPage={!after} />}
+      </LoadResultView>
     </Card>
   );
 }
@@ -121,10 +146,8 @@ function TimeLeft({ lease }: { readonly lease: Lease | undefined }): VNode {
 }
 
 function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonly leases: readonly Lease[] }): VNode {
-  if (locks.length === 0)
-    return <EmptyState title="No lock is held">Locks and elections appear here while a client holds them.</EmptyState>;
   return (
-    <Table columnTitles={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left', 'Owner']}>
+    <Table columnTitles={['Lock', 'State', 'Mode', 'Fencing token', 'Lease', 'Time left', 'Owner', '']}>
       {locks.flatMap(({ name, contenders }) =>
         contenders.slice(0, contendersMax).map(({ lease, token, mode, isHolder }, at) => (
           <tr class={at > 0 ? 'continued' : undefined}>
@@ -146,6 +169,9 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
             <td>
               <Owner lease={leases.find(({ id }) => id === lease)} />
             </td>
+            <td class="actions">
+              <RevokeButton id={lease} />
+            </td>
           </tr>
         )),
       )}
@@ -156,7 +182,7 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
             <td>
               <PrintableName text={name} />
             </td>
-            <td class="muted" colSpan={6}>
+            <td class="muted" colSpan={7}>
               Too much data is stored below this name to list its holders and waiters.
             </td>
           </tr>
@@ -165,11 +191,24 @@ function LockTable({ locks, leases }: { readonly locks: readonly Lock[]; readonl
   );
 }
 
-function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
+function RevokeButton({ id }: { readonly id: number }): VNode {
+  return (
+    <WriteButton kind="danger" onClick={() => reportFailure('Cannot read the lease', confirmRevocation(id))}>
+      Revoke
+    </WriteButton>
+  );
+}
+
+function LeaseTable({
+  leases,
+  isFirstPage,
+}: {
+  readonly leases: readonly Lease[];
+  readonly isFirstPage: boolean;
+}): VNode {
+  const none = !isFirstPage ? 'No more leases' : isRoot(currentUser.value) ? 'No leases' : 'No leases that you may see';
   if (leases.length === 0)
-    return <EmptyState title="No leases">A lease deletes its keys when its client stops renewing it.</EmptyState>;
-  const revoke = (id: number): void =>
-    void confirmRevocation(id).catch((error) => showToast(`Cannot read the lease: ${asApiError(error).message}`));
+    return <EmptyState title={none}>A lease deletes its keys when its client stops renewing it.</EmptyState>;
   return (
     <Table columnTitles={['Lease', 'TTL', 'Time left', 'Keys', 'Owner', '']}>
       {leases.map((lease) => (
@@ -184,13 +223,7 @@ function LeaseTable({ leases }: { readonly leases: readonly Lease[] }): VNode {
             <Owner lease={lease} />
           </td>
           <td class="actions">
-            {lease.holdsTtlKeys ? (
-              <Badge tone="plain">TTL lease</Badge>
-            ) : (
-              <WriteButton kind="danger" onClick={() => revoke(lease.id)}>
-                Revoke
-              </WriteButton>
-            )}
+            {lease.holdsTtlKeys ? <Badge tone="plain">TTL lease</Badge> : <RevokeButton id={lease.id} />}
           </td>
         </tr>
       ))}

@@ -51,7 +51,6 @@ export function UsageScreen(): VNode {
   // The request itself lasts as long as the measurement.
   const usage = useLoad((stop) => getJson<Usage>('/v1/usage', query, stop), [query], {
     pollIntervalMs: 500,
-    keepsPrevious: true,
   });
   return (
     <>

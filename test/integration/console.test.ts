@@ -4,7 +4,6 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { z } from 'zod';
 import { connect, type KvorumClient } from '../../src/client/index.js';
@@ -21,49 +20,27 @@ import {
 } from '../e2e/processes.js';
 import { freePorts } from '../ports.js';
 import { aWhile, until, waitTimeoutMs } from '../waiting.js';
+import {
+  click,
+  confirm,
+  dialog,
+  editor,
+  go,
+  open,
+  openPage,
+  page,
+  problems,
+  region,
+  shows,
+  startEditing,
+} from './console-page.js';
 import { npmStart, startBrowser, type DevCluster } from './console-setup.js';
 import { describeWithProgram } from './programs.js';
 
 let dev: DevCluster;
 let kv: KvorumClient;
-let page: Page;
-/** Script errors, violations of the content security policy, and requests to other hosts. */
-const problems: string[] = [];
 
-const region = (name: string): Locator => page.getByRole('region', { name, exact: true });
-const dialog = (): Locator => page.locator('dialog[open]').last();
-const editor = (): Locator => page.getByLabel('Your version');
 const stored = async (key: string): Promise<string | undefined> => (await kv.get(key))?.text();
-
-function click(name: string | RegExp, within: Page | Locator = page): Promise<void> {
-  return within.getByRole('button', { name, exact: true }).first().click();
-}
-
-function shows(text: string | RegExp, within: Page | Locator = page): Promise<void> {
-  return within.getByText(text).first().waitFor();
-}
-
-async function go(fragment: string): Promise<void> {
-  await page.evaluate(`location.hash = ${JSON.stringify(fragment)}`);
-}
-
-async function confirm(verb: string): Promise<void> {
-  await click(verb, dialog());
-  await page.locator('dialog[open]').waitFor({ state: 'detached' });
-}
-
-async function open(url: string): Promise<void> {
-  await page.goto('about:blank');
-  await page.goto(url);
-}
-
-async function startEditing(key: string, text: string): Promise<void> {
-  await go(`#/keys?key=${key}`);
-  await page.getByLabel('Allow changes').check();
-  await region('Selection').getByRole('heading', { name: key }).waitFor();
-  await click('Edit');
-  await editor().fill(text);
-}
 
 async function screenshot(name: string): Promise<void> {
   const directory = process.env['KVORUM_SCREENSHOTS'];
@@ -83,15 +60,7 @@ describeWithProgram('chromium', 'the web console', (path) => {
     const [browser, cluster] = await Promise.all([startBrowser(path), npmStart(3)]);
     dev = cluster;
     kv = await connectTo(dev.endpoints);
-    page = await browser.newPage({ viewport: { width: 1280, height: 880 }, reducedMotion: 'reduce' });
-    page.setDefaultTimeout(waitTimeoutMs);
-    page.on('pageerror', (error) => problems.push(error.stack ?? error.message));
-    page.on('console', (message) => /Security Policy/.test(message.text()) && problems.push(message.text()));
-    page.on('request', (request) => new URL(request.url()).hostname !== '127.0.0.1' && problems.push(request.url()));
-    page.on('dialog', (opened) => {
-      if (opened.type() !== 'beforeunload') problems.push(`a script opened a dialog: ${opened.message()}`);
-      void opened.accept();
-    });
+    await openPage(browser);
   });
   afterAll(cleanUpAll);
 
@@ -231,8 +200,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
   });
 
   test('shows the time left of a key, which a restored version keeps', async () => {
-    await kv.put('voucher', 'old');
-    await kv.put('voucher', 'new', { ttlMs: 5 * 3_600_000 });
+    await kv.put('voucher', 'old', { ttlMs: 5 * 3_600_000 });
+    await kv.put('voucher', 'new', { keepLease: true });
     const { leaseId } = (await kv.get('voucher')) ?? expect.unreachable();
     await go('#/keys?key=voucher');
     await shows(/in (5 h|4 h 5\d min)/);
@@ -672,6 +641,8 @@ describeWithProgram('chromium', 'the web console', (path) => {
       .fill((await kv.access.createToken('ada')).token);
     await confirm('Sign in');
     expect(await editor().inputValue()).toBe('Grace Hopper');
+    expect(await page.getByLabel('Allow changes').isChecked()).toBe(false);
+    await page.getByLabel('Allow changes').check();
     await click('Review and save');
     await click('Copy as curl', dialog());
     expect(await page.getByLabel('curl command').inputValue()).toMatch(/^(?!.*kvt_).*Bearer \$KVORUM_TOKEN/);

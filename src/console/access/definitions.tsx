@@ -1,29 +1,23 @@
 // Lists users and roles, and edits them as one JSON document. Saving fails if the table has changed meanwhile.
 
-import { signal } from '@preact/signals';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
+import { draftSignal } from '../data/identity.js';
 import { useLoad } from '../data/load.js';
+import { isRoot } from '../data/session.js';
 import { encodeUtf8, readBytesField, formatKey } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
-import { confirmAction } from '../ui/action.js';
+import { confirmAction, reportFailure } from '../ui/action.js';
 import { Badge, Card, EmptyState, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
-
-interface Grant {
-  readonly read?: boolean;
-  readonly write?: boolean;
-}
-
-interface AccessTable {
-  readonly version: number;
-  readonly users: readonly { name: string; roles: string[]; limits: object; hasPassword: boolean }[];
-  readonly roles: readonly { name: string; grants: Grant[]; verbs: string[] }[];
-}
+import { describeLosses, type AccessTable, type Grant, type Token } from './model.js';
 
 /** The text, and the version of the table that it started from. */
-const accessTableDraft = signal<{ readonly text: string; readonly version: number } | undefined>(undefined);
+const accessTableDraft = draftSignal<{ readonly text: string; readonly version: number } | undefined>(
+  undefined,
+  (draft, user) => (isRoot(user) ? draft : undefined),
+);
 
 addEventListener('beforeunload', (event) => accessTableDraft.value !== undefined && event.preventDefault());
 
@@ -113,18 +107,7 @@ function AccessTableEditor({
       return setProblem(`The text is not JSON: ${(error as Error).message}`);
     }
     setProblem('');
-    const call = buildJsonCall('PUT', '/v1/access', {});
-    confirmAction({
-      title: 'Save users and roles',
-      details: <DiffView before={encodeUtf8(formatAccessTable(table))} after={encodeUtf8(text)} />,
-      call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encodeUtf8(text) },
-      confirmLabel: 'Save',
-      successMessage: 'The users and roles were saved.',
-      onDone: () => {
-        // Text that was typed while the request was in flight stays.
-        if (accessTableDraft.value?.text === text) accessTableDraft.value = undefined;
-      },
-    });
+    reportFailure('Cannot read the users', confirmSave(text, version));
   };
   return (
     <div class="editor">
@@ -152,4 +135,37 @@ function AccessTableEditor({
       </footer>
     </div>
   );
+}
+
+/** Compares the text with the table as it is now. `version` is the one that the text started from. */
+async function confirmSave(text: string, version: number): Promise<void> {
+  const table = await getJson<AccessTable>('/v1/access');
+  const { tokens } = await getJson<{ tokens: Token[] }>('/v1/access/tokens');
+  const losses = describeLosses(table, tokens, JSON.parse(text));
+  const call = buildJsonCall('PUT', '/v1/access', {});
+  confirmAction({
+    title: 'Save users and roles',
+    details: (
+      <>
+        {table.version !== version && (
+          <Notice tone="warn">
+            Another client has changed the table while you were editing. The difference below shows what this
+            overwrites.
+          </Notice>
+        )}
+        {losses.map((loss) => (
+          <Notice tone="bad">{loss}</Notice>
+        ))}
+        <DiffView before={encodeUtf8(formatAccessTable(table))} after={encodeUtf8(text)} />
+      </>
+    ),
+    call: { ...call, headers: { ...call.headers, 'If-Match': `"${table.version}"` }, body: encodeUtf8(text) },
+    confirmLabel: 'Save',
+    successMessage: 'The users and roles were saved.',
+    isDangerous: losses.length > 0,
+    onDone: () => {
+      // Text that was typed while the request was in flight stays.
+      if (accessTableDraft.value?.text === text) accessTableDraft.value = undefined;
+    },
+  });
 }

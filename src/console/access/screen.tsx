@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { currentUser } from '../data/session.js';
+import { currentUser, isRoot } from '../data/session.js';
 import { encodeUtf8, parseKey, toPrintableLines } from '../text/bytes.js';
 import type { Query } from '../text/curl.js';
 import { describeSpan } from '../text/spans.js';
@@ -14,7 +14,7 @@ import { Tokens } from './tokens.js';
 
 export function AccessScreen(): VNode {
   const caller = currentUser.value;
-  const isRoot = caller?.isEnabled === false || caller?.roles.includes('root') === true;
+  const mayManage = isRoot(caller);
   return (
     <>
       <Heading title="Access" description="Users, roles and tokens, and why a request is allowed." />
@@ -30,17 +30,17 @@ export function AccessScreen(): VNode {
           />
         </Card>
       )}
-      {isRoot && <AccessDefinitions />}
-      {isRoot && <Tokens />}
-      <AccessCheckForm isRoot={isRoot} />
-      {caller && !isRoot && (
+      {mayManage && <AccessDefinitions />}
+      {mayManage && <Tokens />}
+      <AccessCheckForm mayManage={mayManage} />
+      {caller && !mayManage && (
         <EmptyState title="Users, roles and tokens are hidden">Only a user with the role root can see them.</EmptyState>
       )}
     </>
   );
 }
 
-function AccessCheckForm({ isRoot }: { readonly isRoot: boolean }): VNode {
+function AccessCheckForm({ mayManage }: { readonly mayManage: boolean }): VNode {
   const [query, setQuery] = useState<Query | undefined>(undefined);
   const ask = (field: (name: string) => string): void => {
     const right = field('right');
@@ -60,7 +60,7 @@ function AccessCheckForm({ isRoot }: { readonly isRoot: boolean }): VNode {
   return (
     <Card title="Explain">
       <Form class="inline" onSubmit={ask}>
-        {isRoot && (
+        {mayManage && (
           <label>
             User
             <input name="user" placeholder="you" />

@@ -5,21 +5,13 @@ import { useState } from 'preact/hooks';
 import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { isReadOnly } from '../data/session.js';
+import { isReadOnly, token as ownToken } from '../data/session.js';
 import { toPrintableLines } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatTime } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
-import { Card, Form, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
-
-interface Token {
-  readonly id: string;
-  readonly user: string;
-  readonly note: string;
-  readonly isLogin: boolean;
-  readonly createdMs: number;
-  readonly expiresMs?: number;
-}
+import { Card, Form, PrintableName, Notice, LoadResultView, Table, useReveal, WriteButton } from '../ui/parts.js';
+import type { Token } from './model.js';
 
 const dayMs = 86_400_000;
 
@@ -53,7 +45,9 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
       title: 'Revoke token',
       details: (
         <p>
-          This closes every connection of {user} that uses the token <PrintableName text={id} />.
+          This deletes the token <PrintableName text={id} /> for good, and closes every connection of {user} that uses
+          it.
+          {ownToken.value.includes(id) && ' You are signed in with this token, so you will be signed out.'}
         </p>
       ),
       call: { method: 'DELETE', path: `/v1/access/tokens/${id}` },
@@ -81,6 +75,7 @@ function TokenRow({ token: { id, user, note, isLogin, createdMs, expiresMs } }: 
 
 function NewTokenForm(): VNode {
   const [secret, setSecret] = useState('');
+  const secretElement = useReveal<HTMLDivElement>(secret);
   const create = (field: (name: string) => string): void => {
     const [user, note, ttlMs] = [field('user'), field('note'), Number(field('days')) * dayMs || undefined];
     confirmAction({
@@ -115,12 +110,15 @@ function NewTokenForm(): VNode {
         <button disabled={isReadOnly.value}>Create token</button>
       </Form>
       {secret && (
-        <Notice tone="good">
-          <span>
-            Copy the token now. It cannot be shown again: <code class="secret">{secret}</code>
-          </span>
-          <button onClick={() => setSecret('')}>Hide</button>
-        </Notice>
+        <div ref={secretElement}>
+          {' '}
+          <Notice tone="good">
+            <span>
+              Copy the token now. It cannot be shown again: <code class="secret">{secret}</code>
+            </span>
+            <button onClick={() => setSecret('')}>Hide</button>
+          </Notice>
+        </div>
       )}
     </>
   );

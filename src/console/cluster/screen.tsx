@@ -5,7 +5,7 @@ import { formatBytes, formatDuration } from '../../base/units.js';
 import { send } from '../data/api.js';
 import { devClusterState, nodeLag, rateSamples, status, type NodeReport, type Status } from '../data/cluster.js';
 import { useLoad } from '../data/load.js';
-import { config } from '../data/session.js';
+import { authRejection, config } from '../data/session.js';
 import { formatCount, pluralize } from '../text/format.js';
 import { Badge, PropertyList, Heading, Notice, type Tone } from '../ui/parts.js';
 import { Chart } from './chart.js';
@@ -15,7 +15,8 @@ const isServing = ({ leader, hasQuorum }: Status): boolean => hasQuorum ?? leade
 
 export function HealthBadge(): VNode | null {
   const { data, error } = status.value;
-  if (error !== undefined) return <Badge tone="bad">{error.status === 401 ? 'Signed out' : 'Not connected'}</Badge>;
+  if (authRejection.value !== undefined) return <Badge tone="bad">Signed out</Badge>;
+  if (error !== undefined) return <Badge tone="bad">Not connected</Badge>;
   if (data === undefined) return null;
   if (!isServing(data)) return <Badge tone="bad">No quorum</Badge>;
   return collectWarnings(data).length > 0 ? <Badge tone="warn">Degraded</Badge> : <Badge tone="good">Healthy</Badge>;

@@ -2,6 +2,7 @@
 
 import { toUint8Array } from '../text/bytes.js';
 import { formatCurl, toQueryString, type ApiCall, type Query } from '../text/curl.js';
+import { endIdentity, identitySignal } from './identity.js';
 import { apiBase, config, consoleSession, isSignInOpen, authRejection, token } from './session.js';
 
 /** Longer than the 10 s after which a node gives up. */
@@ -35,7 +36,7 @@ export interface SendOptions {
   readonly baseUrl?: string;
   /** The response has no time limit. */
   readonly isStream?: boolean;
-  /** Used instead of the tab's token. A rejection is then only an error of this request. */
+  /** Used instead of the tab's token. The request then outlives the identity, and a rejection is only its own error. */
   readonly token?: string;
 }
 
@@ -45,6 +46,7 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
   if (used !== '') headers['Authorization'] = `Bearer ${used}`;
   if (consoleSession.peek() !== '') headers['Kvorum-Console-Session'] = consoleSession.peek();
   const signals = [options.signal ?? [], options.isStream ? [] : AbortSignal.timeout(timeoutMs)].flat();
+  if (options.token === undefined) signals.push(identitySignal());
   const isWrite = call.method !== undefined;
   const response = await fetch(baseUrl + call.path + toQueryString(call.query), {
     method: call.method ?? 'GET',
@@ -63,6 +65,7 @@ export async function send(call: ApiCall, options: SendOptions = {}): Promise<Re
   if (status === 401 && options.token === undefined && used === token.peek() && authRejection.peek() === undefined) {
     authRejection.value = describeRejection(used, detail);
     isSignInOpen.value = true;
+    endIdentity();
   }
   throw new ApiError(detail, status, isWrite && (outcome === undefined ? status >= 500 : outcome !== 'none'));
 }

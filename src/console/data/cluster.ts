@@ -3,8 +3,9 @@
 import { signal } from '@preact/signals';
 import { readBytesField } from '../text/bytes.js';
 import { fetchJson, getJson } from './api.js';
+import { endIdentity, recordCluster, recordUser, scopedSignal } from './identity.js';
 import { pollWhileVisible, type LoadResult } from './load.js';
-import { apiBase, config, pageBaseUrl, currentUser, type CurrentUser } from './session.js';
+import { apiBase, config, pageBaseUrl, currentUser, type CurrentUser, type PageConfig } from './session.js';
 
 /** A node that is not reachable has only the first four fields. */
 export interface NodeReport {
@@ -64,8 +65,8 @@ export interface DevState {
 
 const samplesMax = 300;
 
-export const status = signal<LoadResult<Status>>({});
-export const rateSamples = signal<readonly RateSample[]>([]);
+export const status = scopedSignal<LoadResult<Status>>({});
+export const rateSamples = scopedSignal<readonly RateSample[]>([]);
 export const devClusterState = signal<LoadResult<DevState>>({});
 
 /** How many committed entries the node has not applied. */
@@ -75,14 +76,17 @@ export function nodeLag({ nodes }: Status, { appliedIndex }: NodeReport): number
 }
 
 export function startClusterPolling(): void {
-  pollWhileVisible(readCurrentUser, ({ data }) => (currentUser.value = data), { pollIntervalMs: 5_000 });
+  pollWhileVisible(readCurrentUser, applyUser, { pollIntervalMs: 5_000 });
   const readStatus = (stop: AbortSignal): Promise<Status> => getJson('/v1/status', { timeoutMs: 1_000 }, stop);
   pollWhileVisible(readStatus, applyStatus, { pollIntervalMs: 1_000 });
-  const { devOrigin } = config.value;
-  if (devOrigin === undefined) return;
-  const readDev = (stop: AbortSignal): Promise<DevState> =>
-    fetchJson({ path: '/console/dev' }, { baseUrl: devOrigin, signal: stop, token: '' });
-  pollWhileVisible(readDev, applyDevState, { pollIntervalMs: 400 });
+  if (config.value.devOrigin !== undefined) pollWhileVisible(readDevState, applyDevState, { pollIntervalMs: 400 });
+}
+
+/** A restarted `kvorum dev` serves its controls on another port, which its nodes report. */
+async function readDevState(signal: AbortSignal): Promise<DevState> {
+  if (devClusterState.peek().error !== undefined)
+    config.value = await fetchJson<PageConfig>({ path: '/console/config.json' }, { signal, token: '' });
+  return fetchJson({ path: '/console/dev' }, { baseUrl: config.peek().devOrigin ?? pageBaseUrl, signal, token: '' });
 }
 
 async function readCurrentUser(stop: AbortSignal): Promise<CurrentUser> {
@@ -91,12 +95,18 @@ async function readCurrentUser(stop: AbortSignal): Promise<CurrentUser> {
     start: readBytesField(span, 'start') ?? '',
     end: readBytesField(span, 'end'),
   }));
-  return { ...found, readable };
+  return { isEnabled: found.isEnabled, user: found.user, roles: found.roles, readable };
+}
+
+function applyUser({ data, error }: LoadResult<CurrentUser>): void {
+  if (error === undefined && data !== undefined) recordUser(data);
+  else if (error?.isTransient === false && currentUser.peek() !== undefined) endIdentity();
 }
 
 function applyStatus(result: LoadResult<Status>): void {
-  status.value = result;
   const { data, error } = result;
+  if (data?.clusterId) recordCluster(data.clusterId);
+  status.value = result;
   if (data === undefined || error !== undefined || !data.nodes.some((node) => node.reachable)) return;
   const [atMs, last] = [Date.now(), rateSamples.value.at(-1)];
   const revision = Math.max(...data.nodes.map((node) => node.revision ?? 0));
@@ -106,10 +116,11 @@ function applyStatus(result: LoadResult<Status>): void {
 }
 
 /** While the page's node is down or cut off, requests go through `kvorum dev` to another node. */
-function applyDevState(result: LoadResult<DevState>): void {
-  devClusterState.value = result;
+function applyDevState({ data, error }: LoadResult<DevState>): void {
+  // The timeline and the buttons belong to a process that may be gone.
+  devClusterState.value = error ? { error } : { data };
   const { nodeId, devOrigin = pageBaseUrl } = config.value;
-  const own = result.error ? undefined : result.data?.nodes.find(({ node }) => node === nodeId);
+  const own = devClusterState.peek().data?.nodes.find(({ node }) => node === nodeId);
   const isLost = own !== undefined && (own.isPartitioned || own.role === 'stopped' || own.role === 'starting');
   apiBase.value = isLost ? devOrigin : pageBaseUrl;
 }

@@ -46,6 +46,26 @@ export async function readEntry(key: ByteString, signal: AbortSignal): Promise<E
   }
 }
 
+/** Reads pages until a limit is reached. `lastKey` is set if the range has more. */
+export async function readRange(
+  query: Query,
+  { keysMax, bytesMax }: { readonly keysMax: number; readonly bytesMax: number },
+  signal?: AbortSignal,
+): Promise<{ readonly entries: Entry[]; readonly lastKey?: ByteString | undefined }> {
+  const entries: Entry[] = [];
+  for (let bytes = 0, cursor: string | undefined; entries.length < keysMax && bytes < bytesMax;) {
+    const pageQuery = { ...query, cursor, limit: 1_000 };
+    const page = await getJson<{ entries: object[]; next: string | null }>('/v1/range', pageQuery, signal);
+    for (const entry of page.entries.map(parseEntry)) {
+      entries.push(entry);
+      bytes += entry.key.length + entry.value.length;
+    }
+    if (page.next === null) return { entries };
+    cursor = page.next;
+  }
+  return { entries, lastKey: entries.at(-1)?.key };
+}
+
 export async function readTreeChildren(
   query: Query,
   signal: AbortSignal,

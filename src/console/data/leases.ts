@@ -1,4 +1,4 @@
-// Leases as the HTTP API lists them, and the time left of TTL leases.
+// Leases as the HTTP API lists them.
 
 import { getJson } from './api.js';
 
@@ -16,19 +16,16 @@ export interface LeasePage {
   readonly more: boolean;
 }
 
-/** The time left of those of the leases that are running TTL leases, and that the user may see. */
-export async function readRunningTtls(leaseIds: readonly number[]): Promise<Map<number, number>> {
-  const wanted = new Set(leaseIds);
-  const remainingMsById = new Map<number, number>();
+/** Those of the leases that exist, and that the user may see, by id. */
+export async function readLeases(leaseIds: readonly number[]): Promise<Map<number, Lease>> {
+  const leaseById = new Map<number, Lease>();
   let lastListedId = 0;
-  for (const first of [...wanted].sort((a, b) => a - b)) {
+  for (const first of [...leaseIds].sort((a, b) => a - b)) {
     if (first <= lastListedId) continue;
-    const { leases, more } = await getJson<LeasePage>('/v1/leases', { kind: 'ttl', after: first - 1 });
-    for (const { id, remainingMs } of leases) {
-      if (wanted.has(id) && remainingMs > 0) remainingMsById.set(id, remainingMs);
-      lastListedId = id;
-    }
+    const { leases, more } = await getJson<LeasePage>('/v1/leases', { after: first - 1 });
+    for (const lease of leases) leaseById.set(lease.id, lease);
     if (!more) break;
+    lastListedId = leases.at(-1)?.id ?? first;
   }
-  return remainingMsById;
+  return leaseById;
 }

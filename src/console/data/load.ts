@@ -5,9 +5,10 @@ import { effect, signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import type { ByteString } from '../text/bytes.js';
 import { asApiError, type ApiError } from './api.js';
-import { apiBase, isTabVisible, authRejection, token } from './session.js';
+import { identityNumber } from './identity.js';
+import { apiBase, isTabVisible, authRejection } from './session.js';
 
-/** After an error, `data` is still the last good result. Both are `undefined` during the first request. */
+/** After a transient error, `data` is still the last good result. Both are `undefined` during the first request. */
 export interface LoadResult<T> {
   readonly data?: T | undefined;
   readonly error?: ApiError | undefined;
@@ -17,8 +18,6 @@ export interface LoadOptions {
   readonly pollIntervalMs?: number;
   /** Whether a change of this key makes the result stale. The screen must have a watch that covers the key. */
   readonly dependsOnKey?: (key: ByteString) => boolean;
-  /** Keeps showing the previous result while that of new inputs is loaded. */
-  readonly keepsPrevious?: boolean;
 }
 
 const reloadDelayMsMin = 200;
@@ -42,7 +41,7 @@ export function pollWhileVisible<T>(
   { pollIntervalMs, dependsOnKey }: LoadOptions = {},
 ): () => void {
   const stopped = new AbortController();
-  let data: T | undefined;
+  let last: { readonly data: T; readonly identity: number } | undefined;
   let [isBusy, isStale] = [false, false];
   let timer: number | undefined;
   const run = async (): Promise<void> => {
@@ -51,14 +50,16 @@ export function pollWhileVisible<T>(
     [isBusy, isStale] = [true, false];
     clearTimeout(timer);
     const startedMs = performance.now();
+    const identity = identityNumber.peek();
     let error: ApiError | undefined;
     try {
-      data = await load(stopped.signal);
+      last = { data: await load(stopped.signal), identity };
     } catch (cause) {
       error = asApiError(cause);
+      if (!error.isTransient || last?.identity !== identity) last = undefined;
     }
     if (stopped.signal.aborted) return;
-    show({ data, error });
+    if (identity === identityNumber.peek()) show({ data: last?.data, error });
     const nextMs = pollIntervalMs ?? (error?.isTransient ? retryMs : undefined);
     if (nextMs !== undefined) timer = setTimeout(() => void run(), nextMs);
     // A slow read pauses for longer, so that a tab cannot keep a node busy.
@@ -72,7 +73,7 @@ export function pollWhileVisible<T>(
   };
   keyChangeListeners.add(listener);
   const stopEffect = effect(() => {
-    void [reloadCount.value, apiBase.value, token.value, authRejection.value, isTabVisible.value];
+    void [reloadCount.value, apiBase.value, identityNumber.value, authRejection.value, isTabVisible.value];
     queueMicrotask(() => void run());
   });
   return () => {
@@ -83,7 +84,7 @@ export function pollWhileVisible<T>(
   };
 }
 
-/** `inputs` are the values that `load` uses, and must be JSON. */
+/** `inputs` are the values that `load` uses, and must be JSON. A result is never shown for other inputs. */
 export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
@@ -92,5 +93,5 @@ export function useLoad<T>(
   const id = JSON.stringify(inputs);
   const [state, setState] = useState<LoadResult<T> & { readonly id?: string }>({});
   useEffect(() => pollWhileVisible(load, (result) => setState({ ...result, id }), options), [id]);
-  return state.id === id || options.keepsPrevious ? state : {};
+  return state.id === id ? state : {};
 }

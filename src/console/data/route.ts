@@ -29,3 +29,8 @@ export function setParameters(changes: Query, how: 'push' | 'replace' = 'push'):
   history[`${how}State`](null, '', linkTo(screen, { ...parameters, ...changes }));
   route.value = currentRoute();
 }
+
+export function clearParameters(): void {
+  history.replaceState(null, '', linkTo(route.peek().screen));
+  route.value = currentRoute();
+}

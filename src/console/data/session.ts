@@ -54,3 +54,8 @@ export const isReadOnly = signal(true);
 export const isTabVisible = signal(!document.hidden);
 
 document.addEventListener('visibilitychange', () => (isTabVisible.value = !document.hidden));
+
+/** Whether the user may see and change users, roles and tokens. */
+export function isRoot(user: CurrentUser | undefined): boolean {
+  return user !== undefined && (!user.isEnabled || user.roles.includes('root'));
+}

@@ -6,7 +6,7 @@ import { readBytesField } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { send } from './api.js';
 import { notifyChanged, reloadAll } from './load.js';
-import { apiBase, isTabVisible, authRejection, token } from './session.js';
+import { apiBase, isTabVisible, authRejection } from './session.js';
 
 const retryMs = 1_000;
 /** A node sends progress about every 15 s. */
@@ -27,7 +27,7 @@ export function useWatch(span: Span): boolean {
     };
     void run();
     return () => stopped.abort();
-  }, [span.start, span.end, isWanted, apiBase.value, token.value]);
+  }, [span.start, span.end, isWanted, apiBase.value]);
   return isLive && isWanted;
 }
 
@@ -50,6 +50,8 @@ async function readStream(span: Span, stopped: AbortSignal, onStart: () => void)
     if (events.some((event) => event.startsWith('event: resync'))) reloadAll();
     notifyChanged(events.filter((event) => event.startsWith('event: changes')).flatMap(parseChangedKeys));
   }
+  // A node ends the stream when the user loses a right.
+  reloadAll();
 }
 
 function parseChangedKeys(event: string): string[] {

@@ -1,10 +1,11 @@
-// Unsaved edits. They live outside the components, so navigation, a lost node or a new sign-in cannot lose them.
+// Unsaved edits. They live outside the components, so navigation or a lost node cannot lose them.
 
-import { signal } from '@preact/signals';
 import type { Entry } from '../data/entries.js';
+import { draftSignal } from '../data/identity.js';
 import { setParameters } from '../data/route.js';
 import { parseHex, formatKey, toHex, type ByteString } from '../text/bytes.js';
 import { fromEditable, plainLayout, toEditable, type EditableText } from '../text/editable.js';
+import { contains } from '../text/spans.js';
 
 export interface Draft extends EditableText {
   /** The key, as it is typed. */
@@ -14,11 +15,15 @@ export interface Draft extends EditableText {
   readonly baseEntry: Entry | null;
 }
 
-/** The draft of a key that does not exist yet. No key is empty. */
+/** The draft whose key is still being typed. No key is empty. */
 export const newKeyDraftId = '';
 
 /** By key. */
-export const draftByKey = signal<ReadonlyMap<ByteString, Draft>>(new Map());
+export const draftByKey = draftSignal<ReadonlyMap<ByteString, Draft>>(
+  new Map(),
+  (drafts, { readable }) =>
+    new Map([...drafts].filter(([key, { baseEntry }]) => !baseEntry || readable.some((span) => contains(span, key)))),
+);
 
 addEventListener('beforeunload', (event) => draftByKey.value.size > 0 && event.preventDefault());
 
@@ -47,15 +52,14 @@ export function startEdit(baseEntry: Entry): void {
   });
 }
 
-export function startNewKey(name: ByteString): void {
-  if (!draftByKey.value.has(newKeyDraftId))
-    setDraft(newKeyDraftId, {
-      keyText: formatKey(name),
-      text: '',
-      layout: plainLayout,
-      format: 'Text',
-      baseEntry: null,
-    });
+/** Starts the draft of a key that does not exist. */
+export function startCreation(key: ByteString, id: ByteString = key): void {
+  setDraft(id, { keyText: formatKey(key), text: '', layout: plainLayout, format: 'Text', baseEntry: null });
+}
+
+/** Opens the editor that also asks for the key. An earlier draft stays if it has a value. */
+export function startNewKey(prefix: ByteString): void {
+  if (!draftByKey.value.get(newKeyDraftId)?.text) startCreation(prefix, newKeyDraftId);
   setParameters({ new: 1, key: undefined });
 }
 

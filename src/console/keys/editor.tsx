@@ -88,8 +88,20 @@ function Conflict({ draft, current }: { readonly draft: Draft; readonly current:
   if (current.value === parseDraft(draft)) return <Notice tone="good">The key already has your value.</Notice>;
   return (
     <Notice tone="warn">
-      This key was changed at revision {formatCount(current.modRevision)} while you were editing. Compare the two
-      versions before you overwrite it.
+      This key was {draft.baseEntry ? 'changed' : 'created'} at revision {formatCount(current.modRevision)} while you
+      were editing. Compare the two versions before you overwrite it.
+    </Notice>
+  );
+}
+
+function OverwrittenChange(props: { readonly old: Entry | null; readonly current: Entry | null }): VNode | null {
+  const { old, current } = props;
+  if (old?.modRevision === current?.modRevision) return null;
+  if (current === null) return <Notice tone="warn">Another client has deleted this key. This creates it again.</Notice>;
+  return (
+    <Notice tone="bad">
+      This overwrites a conflicting change that another client made at revision {formatCount(current.modRevision)}. The
+      difference below starts from that client's version.
     </Notice>
   );
 }
@@ -128,6 +140,7 @@ function confirmSave(id: ByteString, draft: Draft, base: Entry | null): string |
         <p>
           Writes <code>{formatKey(key)}</code> if {condition}.
         </p>
+        <OverwrittenChange old={draft.baseEntry} current={base} />
         <LeaseWarning old={draft.baseEntry} current={base} />
         {jsonError && (
           <Notice tone="bad">This is not valid JSON, so programs that read the key may fail: {jsonError}.</Notice>

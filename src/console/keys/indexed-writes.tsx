@@ -2,12 +2,12 @@
 // write also marks the indexes as not built.
 
 import { listRecordPrefixes, listStateKeys, registrationKeysOf } from '../../base/index-registration.js';
-import { asApiError, fetchJson, getJson } from '../data/api.js';
+import { fetchJson, getJson } from '../data/api.js';
 import { buildPutCall, readEntry, type Entry } from '../data/entries.js';
-import { currentUser } from '../data/session.js';
+import { currentUser, isRoot } from '../data/session.js';
 import { decodeUtf8, encodeUtf8, toBytesField, toPrintable, type ByteString } from '../text/bytes.js';
 import { buildJsonCall, type ApiCall } from '../text/curl.js';
-import { confirmAction, showToast, type Action } from '../ui/action.js';
+import { confirmAction, reportFailure, type Action } from '../ui/action.js';
 import { Notice } from '../ui/parts.js';
 
 export interface ConditionalWrites {
@@ -51,9 +51,7 @@ export function confirmWrites(
       isDangerous: true,
     });
   };
-  findIndexedPrefixes(keys)
-    .then(review)
-    .catch((error) => showToast(`Cannot check for indexes: ${asApiError(error).message}`));
+  reportFailure('Cannot check for indexes', findIndexedPrefixes(keys).then(review));
 }
 
 async function findIndexedPrefixes(keys: readonly ByteString[]): Promise<string[]> {
@@ -89,8 +87,7 @@ async function listMarks(prefix: string): Promise<string[]> {
 
 /** It asks, because a refused read would be audited. */
 async function mayUse(prefix: string): Promise<boolean> {
-  const user = currentUser.peek();
-  if (user?.isEnabled !== true || user.roles.includes('root')) return true;
+  if (isRoot(currentUser.peek())) return true;
   const answers = await Promise.all(
     ['read', 'write'].map((right) =>
       getJson<{ isAllowed: boolean }>('/v1/access/explain', { right, prefix: encodeUtf8(prefix) }),

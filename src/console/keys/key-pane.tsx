@@ -3,19 +3,19 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { formatBytes, formatDuration } from '../../base/units.js';
-import { asApiError, getJson } from '../data/api.js';
+import { getJson } from '../data/api.js';
 import { buildDeleteCall, parseEntry, readEntry, type Entry } from '../data/entries.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { formatKey, type ByteString } from '../text/bytes.js';
 import { formatCount, formatTime } from '../text/format.js';
-import { CurlButton, confirmAction, showToast } from '../ui/action.js';
-import { Badge, EmptyState, PropertyList, LoadResultView, Tabs, WriteButton } from '../ui/parts.js';
+import { CurlButton, confirmAction, reportFailure, showToast } from '../ui/action.js';
+import { Badge, EmptyState, PropertyList, LoadResultView, Pager, Tabs, WriteButton } from '../ui/parts.js';
 import { DiffView, ValueView } from '../ui/values.js';
-import { draftByKey, startEdit, startNewKey } from './drafts.js';
+import { draftByKey, startCreation, startEdit } from './drafts.js';
 import { Editor } from './editor.js';
-import { confirmPut, confirmWrites } from './indexed-writes.js';
-import { lostLeaseId, planRestores } from './restored-versions.js';
+import { confirmWrites } from './indexed-writes.js';
+import { leftOutReason, planRestores, RestoreConsequences } from './restored-versions.js';
 
 const versionsPerPage = 20;
 const timeLeftPollMs = 2_000;
@@ -59,7 +59,7 @@ function CurrentValue({ name, entry }: { readonly name: ByteString; readonly ent
   if (entry === null) {
     return (
       <EmptyState title="This key does not exist">
-        <WriteButton onClick={() => startNewKey(name)}>Create it</WriteButton>
+        <WriteButton onClick={() => startCreation(name)}>Create it</WriteButton>
       </EmptyState>
     );
   }
@@ -107,17 +107,37 @@ function TimeLeft({ entry: { key, modRevision } }: { readonly entry: Entry }): V
   return <>{typeof remainingMs === 'number' ? `in ${formatDuration(remainingMs)}` : '…'}</>;
 }
 
-interface History {
-  readonly changes: readonly { readonly revision: number; readonly timeMs?: number; readonly entry: Entry | null }[];
-  readonly more: boolean;
+interface Change {
+  readonly revision: number;
+  readonly timeMs?: number;
+  readonly entry: Entry | null;
 }
 
-async function readHistory(key: ByteString, revision: number | undefined, stop: AbortSignal): Promise<History> {
-  const { changes, more } = await getJson<History>('/v1/history', { key, revision, limit: versionsPerPage }, stop);
-  return {
-    changes: changes.map((change) => ({ ...change, entry: change.entry && parseEntry(change.entry) })),
-    more,
+interface History {
+  readonly changes: readonly Change[];
+  /** The change before the oldest one of the page, to which that one is compared. */
+  readonly previous: Change | undefined;
+}
+
+async function readHistory(key: ByteString, upTo: number | undefined, stop: AbortSignal): Promise<History> {
+  const read = async (revision: number | undefined, limit: number): Promise<{ changes: Change[]; more: boolean }> => {
+    const { changes, more } = await getJson<{ changes: Change[]; more: boolean }>(
+      '/v1/history',
+      { key, revision, limit },
+      stop,
+    );
+    return { changes: changes.map((change) => ({ ...change, entry: change.entry && parseEntry(change.entry) })), more };
   };
+  const { changes, more } = await read(upTo, versionsPerPage);
+  const previous = more ? (await read((changes.at(-1)?.revision ?? 0) - 1, 1)).changes[0] : undefined;
+  return { changes, previous };
+}
+
+/** A version whose predecessor was compacted is shown whole, because its change is not known. */
+function VersionChange({ entry, before }: { readonly entry: Entry; readonly before: Change | undefined }): VNode {
+  if (before === undefined && entry.version > 1)
+    return <ValueView label="The versions before this one were compacted" value={entry.value} />;
+  return <DiffView before={before?.entry?.value} after={entry.value} />;
 }
 
 function Versions({ name, current }: { readonly name: ByteString; readonly current: Entry | null }): VNode {
@@ -125,7 +145,8 @@ function Versions({ name, current }: { readonly name: ByteString; readonly curre
   const history = useLoad((stop) => readHistory(name, upTo, stop), [upTo], {
     dependsOnKey: (key) => key === name,
   });
-  const oldest = history.data?.changes.at(-1)?.revision ?? 0;
+  const previous = history.data?.previous;
+  const restore = (old: Entry): void => reportFailure('Cannot read the TTL', confirmRestore(old, current));
   return (
     <>
       <LoadResultView result={history}>
@@ -143,30 +164,28 @@ function Versions({ name, current }: { readonly name: ByteString; readonly curre
                   {revision === current?.modRevision ? (
                     <Badge tone="good">current</Badge>
                   ) : (
-                    entry && <WriteButton onClick={() => restoreVersion(entry, current)}>Restore</WriteButton>
+                    entry && <WriteButton onClick={() => restore(entry)}>Restore</WriteButton>
                   )}
                 </div>
-                {entry && <DiffView before={changes[at + 1]?.entry?.value} after={entry.value} />}
+                {entry && <VersionChange entry={entry} before={changes[at + 1] ?? previous} />}
               </article>
             ))
           )
         }
       </LoadResultView>
-      <footer>
-        {upTo !== undefined && <button onClick={() => setUpTo(undefined)}>Newest versions</button>}
-        {history.data?.more && <button onClick={() => setUpTo(oldest - 1)}>Older versions</button>}
-      </footer>
+      <Pager
+        backLabel="Newest versions"
+        nextLabel="Older versions"
+        onBack={upTo === undefined ? undefined : () => setUpTo(undefined)}
+        onNext={previous && (() => setUpTo(previous.revision))}
+      />
     </>
   );
 }
 
-function restoreVersion(old: Entry, current: Entry | null): void {
-  confirmRestore(old, current).catch((error) => showToast(`Cannot read the TTL: ${asApiError(error).message}`));
-}
-
 async function confirmRestore(old: Entry, current: Entry | null): Promise<void> {
-  const difference = { key: old.key, pastEntry: old, currentEntry: current ?? undefined };
-  const regainsTtl = lostLeaseId(difference) !== 0;
+  const plan = await planRestores([{ key: old.key, pastEntry: old, currentEntry: current ?? undefined }]);
+  if (plan.restored.length === 0) return showToast(`This version cannot be restored: ${leftOutReason}.`);
   const action = {
     title: 'Restore version',
     details: (
@@ -175,18 +194,12 @@ async function confirmRestore(old: Entry, current: Entry | null): Promise<void> 
           Writes the value of revision {formatCount(old.modRevision)} to <code>{formatKey(old.key)}</code> as a new
           version, unless the key changes first.
         </p>
-        {regainsTtl && <p>The key gets the time that the TTL of that version has left.</p>}
+        <RestoreConsequences plan={plan} />
         <DiffView before={current?.value} after={old.value} />
       </>
     ),
     confirmLabel: 'Restore',
     successMessage: 'The version was restored.',
   };
-  if (!regainsTtl) return confirmPut(action, old.key, old.value, current);
-  const { restored, writes } = await planRestores([difference]);
-  if (restored.length === 0)
-    return showToast(
-      'This version cannot be restored: it had a lease, or a TTL that has ended, and would never expire.',
-    );
-  confirmWrites(action, [old.key], writes);
+  confirmWrites(action, [old.key], plan.writes);
 }

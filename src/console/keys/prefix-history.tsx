@@ -1,22 +1,24 @@
 // The history screen: slides a prefix back to an earlier revision, shows what has changed since, and restores it.
 
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { isIndexStatus } from '../../base/index-registration.js';
-import { asApiError, getJson } from '../data/api.js';
-import { parseEntry, type Entry } from '../data/entries.js';
+import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { formatKey, type ByteString } from '../text/bytes.js';
+import { useWatch } from '../data/watch.js';
+import { formatKey } from '../text/bytes.js';
+import { revertCommand } from '../text/commands.js';
 import { formatCount, pluralize } from '../text/format.js';
-import { findReadableSpan, type Span } from '../text/spans.js';
-import { showToast } from '../ui/action.js';
-import { Badge, Card, EmptyState, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
+import { findReadableSpan, prefixToSpan, type Span } from '../text/spans.js';
+import { reportFailure, showToast } from '../ui/action.js';
+import { Badge, Card, EmptyState, Form, Heading, Notice, LoadResultView, WriteButton } from '../ui/parts.js';
 import { DiffView } from '../ui/values.js';
-import { GrantSelector, PrefixField } from './screen.js';
+import { createComparer, findObstacle, type Comparison } from './comparison.js';
 import { confirmWrites } from './indexed-writes.js';
-import { planRestores, type Difference } from './restored-versions.js';
+import { leftOutReason, planRestores, RestoreConsequences, type Difference } from './restored-versions.js';
+import { GrantSelector, PrefixField } from './screen.js';
 
 interface RevisionRange {
   readonly current: number;
@@ -24,38 +26,8 @@ interface RevisionRange {
   readonly at?: number;
 }
 
-interface Comparison {
-  readonly revision: number;
-  readonly differences: readonly Difference[];
-  /** The last key that was compared, if the range has more. */
-  readonly lastComparedKey: ByteString | undefined;
-}
-
-const keysMax = 1_000;
 const shownDifferencesMax = 50;
 const sliderDebounceMs = 120;
-
-async function compareWithRevision(span: Span, revision: number, stop: AbortSignal): Promise<Comparison> {
-  const read = async (
-    at: number | undefined,
-  ): Promise<{ entries: Map<ByteString, Entry>; last: ByteString | undefined }> => {
-    if (at === 0) return { entries: new Map(), last: undefined };
-    const query = { ...span, revision: at, limit: keysMax };
-    const page = await getJson<{ entries: object[]; next: string | null }>('/v1/range', query, stop);
-    const entries = page.entries.map(parseEntry);
-    const last = page.next === null ? undefined : entries.at(-1)?.key;
-    return { entries: new Map(entries.map((entry) => [entry.key, entry])), last };
-  };
-  const [past, now] = await Promise.all([read(revision), read(undefined)]);
-  // `undefined` sorts last.
-  const [lastComparedKey] = [past.last, now.last].sort();
-  const differences = [...new Set([...past.entries.keys(), ...now.entries.keys()])]
-    .filter((key) => lastComparedKey === undefined || key <= lastComparedKey)
-    .sort()
-    .map((key) => ({ key, pastEntry: past.entries.get(key), currentEntry: now.entries.get(key) }))
-    .filter((one) => one.pastEntry?.value !== one.currentEntry?.value);
-  return { revision, differences, lastComparedKey };
-}
 
 export function HistoryScreen(): VNode {
   const { prefix = '', near, revision = '' } = route.value.parameters;
@@ -78,7 +50,7 @@ export function HistoryScreen(): VNode {
           The keys that have changed since that revision appear here.
         </EmptyState>
       ) : (
-        <ChangesSinceRevision key={JSON.stringify(span)} span={span} revision={chosen} />
+        <ChangesSinceRevision key={JSON.stringify([span, chosen])} span={span} revision={chosen} />
       )}
     </>
   );
@@ -103,10 +75,17 @@ function RevisionSlider({
   const goToTime = (text: string): void => {
     const timeMs = new Date(text).getTime();
     if (!(timeMs >= 0)) return;
-    getJson<RevisionRange>('/v1/revisions', { timeMs }).then(
-      ({ at }) => setParameters({ revision: at }),
-      (error) => showToast(`Cannot go to that time: ${asApiError(error).message}`),
+    const found = getJson<RevisionRange>('/v1/revisions', { timeMs });
+    reportFailure(
+      'Cannot go to that time',
+      found.then(({ at }) => setParameters({ revision: at })),
     );
+  };
+  const goToRevision = (text: string): void => {
+    // The page shows revisions with separators.
+    const digits = text.replace(/[,\s]/g, '');
+    if (/^\d{1,15}$/.test(digits)) setParameters({ revision: digits });
+    else showToast(`A revision is a number from ${formatCount(range.oldest)} to ${formatCount(range.current)}.`);
   };
   const value = dragged ?? selectedRevision ?? range.current;
   return (
@@ -123,6 +102,12 @@ function RevisionSlider({
           onInput={(event) => setDragged(event.currentTarget.valueAsNumber)}
         />
       </label>
+      <Form onSubmit={(field) => goToRevision(field('revision'))}>
+        <label>
+          Or a revision number
+          <input name="revision" inputMode="numeric" autocomplete="off" required />
+        </label>
+      </Form>
       <label>
         Or a time
         <input type="datetime-local" step={1} onChange={(event) => goToTime(event.currentTarget.value)} />
@@ -132,30 +117,78 @@ function RevisionSlider({
 }
 
 function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonly revision: number }): VNode {
-  const comparison = useLoad((stop) => compareWithRevision(span, revision, stop), [revision], { keepsPrevious: true });
-  return <LoadResultView result={comparison}>{(data) => <Differences {...data} />}</LoadResultView>;
-}
-
-function Differences({ revision, differences, lastComparedKey }: Comparison): VNode {
-  const title = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
-  const canRestoreAll = differences.length > 0 && lastComparedKey === undefined;
-  const restore = (some: readonly Difference[]): void =>
-    void confirmRestore(some, revision).catch((error) =>
-      showToast(`Cannot read the TTLs: ${asApiError(error).message}`),
-    );
-  const restoreAll = (
-    <WriteButton kind="primary" onClick={() => restore(differences)}>
-      Restore all
-    </WriteButton>
+  const compare = useMemo(() => createComparer(span, revision), []);
+  const isLive = useWatch(span);
+  const comparison = useLoad(compare, [], { dependsOnKey: () => true });
+  const restoreAll = async (): Promise<void> => {
+    // The list can be a moment old.
+    const current = await compare();
+    const obstacle = findObstacle(current);
+    if (obstacle === undefined) await confirmRestore(current.differences, revision);
+    else showToast(`The console cannot restore everything, because ${obstacle}.`);
+  };
+  const toolbar = (data: Comparison): VNode => (
+    <span class="row">
+      {!isLive && <Badge tone="warn">Connecting…</Badge>}
+      {data.differences.length > 0 && findObstacle(data) === undefined && (
+        <WriteButton kind="primary" onClick={() => reportFailure('Cannot prepare the restore', restoreAll())}>
+          Restore all
+        </WriteButton>
+      )}
+    </span>
   );
   return (
-    <Card title={title} toolbar={canRestoreAll && restoreAll}>
-      {lastComparedKey !== undefined && (
-        <Notice tone="warn">
-          Only the keys up to <code>{formatKey(lastComparedKey)}</code> were compared. Use a longer prefix to see the
-          others.
-        </Notice>
+    <LoadResultView result={comparison}>
+      {(data) => (
+        <Card title={describeCount(data, revision)} toolbar={toolbar(data)}>
+          <RevertAdvice comparison={data} span={span} revision={revision} />
+          <Differences differences={data.differences} revision={revision} />
+        </Card>
       )}
+    </LoadResultView>
+  );
+}
+
+function describeCount({ differences, lastComparedKey }: Comparison, revision: number): string {
+  const changes = `${pluralize(differences.length, 'key')} changed since revision ${formatCount(revision)}`;
+  if (lastComparedKey === undefined) return changes;
+  return differences.length > 0 ? `At least ${changes}` : 'Not all keys were compared';
+}
+
+function RevertAdvice(props: {
+  readonly comparison: Comparison;
+  readonly span: Span;
+  readonly revision: number;
+}): VNode | null {
+  const { comparison, span, revision } = props;
+  const obstacle = findObstacle(comparison);
+  if (obstacle === undefined) return null;
+  const prefix = prefixToSpan(span.start).end === span.end ? span.start : '';
+  return (
+    <Notice tone="warn">
+      <span>
+        The console cannot restore everything, because {obstacle}.{' '}
+        {comparison.lastComparedKey !== undefined && (
+          <>
+            Only the keys up to <code>{formatKey(comparison.lastComparedKey)}</code> were compared.{' '}
+          </>
+        )}
+        Use a longer prefix, or run <code>{revertCommand(prefix, revision)}</code>, which first shows its plan.
+      </span>
+    </Notice>
+  );
+}
+
+function Differences({
+  differences,
+  revision,
+}: {
+  readonly differences: readonly Difference[];
+  readonly revision: number;
+}): VNode {
+  const restore = (one: Difference): void => reportFailure('Cannot read the TTL', confirmRestore([one], revision));
+  return (
+    <>
       {differences.slice(0, shownDifferencesMax).map((one) => (
         <article key={one.key} class="version" aria-label={formatKey(one.key)}>
           <div class="row">
@@ -165,35 +198,43 @@ function Differences({ revision, differences, lastComparedKey }: Comparison): VN
             <Badge tone={!one.pastEntry ? 'good' : !one.currentEntry ? 'bad' : 'warn'}>
               {!one.pastEntry ? 'created' : !one.currentEntry ? 'deleted' : 'changed'}
             </Badge>
-            <WriteButton onClick={() => restore([one])}>Restore</WriteButton>
+            <WriteButton onClick={() => restore(one)}>Restore</WriteButton>
           </div>
-          <DiffView before={one.pastEntry?.value} after={one.currentEntry?.value} />
+          {one.pastEntry?.value === one.currentEntry?.value ? (
+            <p class="muted">It has {one.pastEntry?.leaseId ? 'lost its' : 'got a'} TTL or lease.</p>
+          ) : (
+            <DiffView before={one.pastEntry?.value} after={one.currentEntry?.value} />
+          )}
         </article>
       ))}
       {differences.length > shownDifferencesMax && (
         <p class="muted">And {pluralize(differences.length - shownDifferencesMax, 'more key')}.</p>
       )}
-    </Card>
+    </>
   );
 }
 
 /** One transaction, which fails if any of the keys has changed since it was compared. */
 async function confirmRestore(selected: readonly Difference[], revision: number): Promise<void> {
   const wanted = selected.filter(({ key, pastEntry }) => !isIndexStatus(key, () => pastEntry?.value ?? ''));
-  const { restored: differences, writes } = await planRestores(wanted);
+  const plan = await planRestores(wanted);
+  const { restored: differences, leftOut, writes } = plan;
   if (differences.length === 0)
-    return showToast('Nothing can be restored: these keys had a lease, or a TTL that has ended.');
-  const leased = wanted.length - differences.length;
-  const leaseNote = `It leaves out ${pluralize(leased, 'leased key')} that would never expire.`;
+    return showToast(
+      leftOut.length > 0 ? `Nothing can be restored: ${leftOutReason}.` : 'Nothing needs to be restored.',
+    );
   const deleted = differences.filter(({ pastEntry }) => pastEntry === undefined).length;
   const action = {
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
-      <p>
-        This writes {pluralize(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
-        transaction, unless one of them changes first.
-        {leased > 0 && ` ${leaseNote}`}
-      </p>
+      <>
+        {' '}
+        <p>
+          This writes {pluralize(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
+          transaction, unless one of them changes first.
+        </p>
+        <RestoreConsequences plan={plan} />
+      </>
     ),
     confirmLabel: 'Restore',
     successMessage: `Restored ${pluralize(differences.length, 'key')}.`,

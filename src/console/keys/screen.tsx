@@ -2,16 +2,13 @@
 
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
-import { asApiError, getJson } from '../data/api.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { useWatch } from '../data/watch.js';
-import { parseKey, formatKey, toBytesField, type ByteString } from '../text/bytes.js';
-import { buildJsonCall } from '../text/curl.js';
-import { pluralize } from '../text/format.js';
+import { parseKey, formatKey, type ByteString } from '../text/bytes.js';
 import { contains, describeSpan, findReadableSpan, type Span } from '../text/spans.js';
-import { confirmAction, showToast } from '../ui/action.js';
-import { Badge, EmptyState, Form, Heading, WriteButton } from '../ui/parts.js';
+import { Badge, EmptyState, Form, Heading, useReveal, WriteButton } from '../ui/parts.js';
+import { DirectoryPane } from './directory-pane.js';
 import { draftByKey, newKeyDraftId, startNewKey } from './drafts.js';
 import { Editor } from './editor.js';
 import { KeyPane } from './key-pane.js';
@@ -41,12 +38,14 @@ function KeyBrowser({ readable }: { readonly readable: readonly Span[] }): VNode
   const prefix = key === undefined || key.startsWith(wanted) ? wanted : '';
   const span = findReadableSpan(prefix, readable, key ?? near);
   const isLive = useWatch(span);
+  const paneElement = useReveal(isNew ?? key);
   const draft = isNew && draftByKey.value.get(newKeyDraftId);
   let pane = <EmptyState title="No key selected">Choose a key in the tree, or press / to search.</EmptyState>;
   if (draft) pane = <Editor id={newKeyDraftId} draft={draft} currentEntry={null} />;
   else if (key) pane = <KeyPane key={key} name={key} />;
   // An empty prefix would delete every key, with nothing to type as confirmation.
-  else if (directory) pane = <DirectoryPane prefix={directory} />;
+  else if (directory)
+    pane = <DirectoryPane key={directory} prefix={directory} onDeleted={() => setParameters(emptySelection)} />;
   return (
     <>
       <Heading title="Keys" description="Browse, watch and edit keys.">
@@ -62,7 +61,7 @@ function KeyBrowser({ readable }: { readonly readable: readonly Span[] }): VNode
           <UnsavedEdits />
           <Tree prefix={prefix} span={span} />
         </section>
-        <section class="card pane" aria-label="Selection">
+        <section class="card pane" aria-label="Selection" ref={paneElement}>
           {pane}
         </section>
       </div>
@@ -141,42 +140,4 @@ function UnsavedEdits(): VNode | null {
       ))}
     </div>
   );
-}
-
-function DirectoryPane({ prefix }: { readonly prefix: ByteString }): VNode {
-  const remove = (): void =>
-    void confirmDeletion(prefix).catch((error) => showToast(`Cannot count the keys: ${asApiError(error).message}`));
-  return (
-    <>
-      <header>
-        <h2 class="key">{formatKey(prefix)}</h2>
-        <WriteButton kind="danger" onClick={remove}>
-          Delete prefix
-        </WriteButton>
-      </header>
-      <EmptyState title="Directory">
-        <a href={linkTo('keys', { prefix })}>Show only this prefix</a> or{' '}
-        <a href={linkTo('history', { prefix })}>see its history</a>.
-      </EmptyState>
-    </>
-  );
-}
-
-async function confirmDeletion(prefix: ByteString): Promise<void> {
-  const { count } = await getJson<{ count: number }>('/v1/count', { prefix });
-  confirmAction({
-    title: 'Delete prefix',
-    details: (
-      <p>
-        This deletes every key that starts with <code>{formatKey(prefix)}</code>:{' '}
-        <strong>{pluralize(count, 'key')}</strong> at the moment.
-      </p>
-    ),
-    call: buildJsonCall('POST', '/v1/txn', { success: [{ delete: toBytesField('prefix', prefix) }] }),
-    confirmLabel: 'Delete',
-    successMessage: 'The prefix was deleted.',
-    isDangerous: true,
-    confirmationText: formatKey(prefix),
-    onDone: () => setParameters(emptySelection),
-  });
 }

@@ -1,18 +1,19 @@
 // The key tree. Each open directory loads one page of its own children, and reloads it when a key below changes.
 
-import { signal } from '@preact/signals';
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { readTreeChildren, type TreeChild } from '../data/entries.js';
+import { scopedSignal } from '../data/identity.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
-import { formatKey, toPrintable, type ByteString } from '../text/bytes.js';
+import { dropCutCharacter, formatKey, toPrintable, type ByteString } from '../text/bytes.js';
+import { dropSharedBeginning } from '../text/format.js';
 import type { Span } from '../text/spans.js';
-import { EmptyState, LoadResultView } from '../ui/parts.js';
+import { EmptyState, LoadResultView, Pager } from '../ui/parts.js';
 
 const pageSize = 100;
 
-const expandedPrefixes = signal<ReadonlySet<ByteString>>(new Set());
+const expandedPrefixes = scopedSignal<ReadonlySet<ByteString>>(new Set());
 
 function setExpanded(directories: readonly ByteString[], isOpen: boolean): void {
   const others = [...expandedPrefixes.peek()].filter((one) => !directories.includes(one));
@@ -61,45 +62,49 @@ function TreeLevel({ prefix, span, isRoot }: TreeLevelProps & { readonly isRoot?
   const level = useLoad((stop) => readTreeChildren({ prefix, ...span, after, limit: pageSize }, stop), [after], {
     dependsOnKey: (key) => key.startsWith(prefix),
   });
+  const { children = [], more = false } = level.data ?? {};
+  const goBack = after === undefined ? undefined : () => setPages(pages.slice(0, -1));
+  const isPageGone = level.data?.children.length === 0 && after !== undefined;
+  useEffect(() => (isPageGone ? goBack?.() : undefined), [isPageGone]);
   // The matches of a prefix that ends inside a name are shown as whole keys.
   const nameAt = prefix.endsWith('/') ? prefix.length : 0;
+  const names = dropSharedBeginning(children.map(({ key }) => formatKey(key.slice(nameAt) || key)));
   return (
-    <LoadResultView result={level}>
-      {({ children, more }) => (
-        <ul>
-          {after !== undefined && <PageLink label="Previous page" onClick={() => setPages(pages.slice(0, -1))} />}
-          {children.map((child) => (
-            <li key={child.key}>
-              <TreeRow child={child} name={formatKey(child.key.slice(nameAt) || child.key)} />
-              {child.isDirectory && expandedPrefixes.value.has(child.key) && (
-                <TreeLevel prefix={child.key} span={span} />
-              )}
-            </li>
-          ))}
-          {more && <PageLink label="Next page" onClick={() => setPages([...pages, children.at(-1)?.key ?? ''])} />}
-          {isRoot && children.length === 0 && (
-            <EmptyState title={prefix === '' ? 'No keys yet' : 'No key has this prefix'}>
-              Keys appear here as soon as a client writes them.
-            </EmptyState>
-          )}
-        </ul>
-      )}
-    </LoadResultView>
-  );
-}
-
-function PageLink({ label, onClick }: { readonly label: string; readonly onClick: () => void }): VNode {
-  return (
-    <li>
-      <button class="page" onClick={onClick}>
-        {label}
-      </button>
-    </li>
+    <ul>
+      <LoadResultView result={level}>
+        {() => (
+          <>
+            {children.map((child, at) => (
+              <li key={child.key}>
+                <TreeRow child={child} name={names[at] ?? ''} />
+                {child.isDirectory && expandedPrefixes.value.has(child.key) && (
+                  <TreeLevel prefix={child.key} span={span} />
+                )}
+              </li>
+            ))}
+            {isRoot && children.length === 0 && after === undefined && (
+              <EmptyState title={prefix === '' ? 'No keys yet' : 'No key has this prefix'}>
+                Keys appear here as soon as a client writes them.
+              </EmptyState>
+            )}
+          </>
+        )}
+      </LoadResultView>
+      <li>
+        <Pager
+          backLabel="Previous page"
+          onBack={goBack}
+          onNext={more ? () => setPages([...pages, children.at(-1)?.key ?? '']) : undefined}
+        />
+      </li>
+    </ul>
   );
 }
 
 function TreeRow({ child, name }: { readonly child: TreeChild; readonly name: string }): VNode {
-  const { key, isDirectory, modRevision, previewBase64 = '' } = child;
+  const { key, isDirectory, modRevision, previewBase64 = '', valueBytes = 0 } = child;
+  const bytes = atob(previewBase64);
+  const preview = bytes.length < valueBytes ? dropCutCharacter(bytes) : bytes;
   const firstRevision = useRef(modRevision);
   const { key: selectedKey, directory } = route.value.parameters;
   const isOpen = isDirectory ? expandedPrefixes.value.has(key) : undefined;
@@ -114,10 +119,12 @@ function TreeRow({ child, name }: { readonly child: TreeChild; readonly name: st
   };
   return (
     <button aria-expanded={isOpen} aria-current={key === (isDirectory ? directory : selectedKey)} onClick={select}>
-      <span class="name">{name}</span>{' '}
+      <span class="name" title={formatKey(key)}>
+        {name}
+      </span>{' '}
       {!isDirectory && (
         <span key={modRevision} class={modRevision === firstRevision.current ? 'preview' : 'preview changed'}>
-          {toPrintable(atob(previewBase64).replace(/\r?\n[ \t]*/g, ' '))}
+          {toPrintable(preview.replace(/\r?\n[ \t]*/g, ' '))}
         </span>
       )}
     </button>

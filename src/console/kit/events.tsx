@@ -6,14 +6,16 @@ import { useLoad } from '../data/load.js';
 import { linkTo, route, setParameters } from '../data/route.js';
 import { encodeUtf8, parseKey, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatTime } from '../text/format.js';
-import { Badge, Card, EmptyState, Form, PrintableName, LoadResultView, Table } from '../ui/parts.js';
+import { Badge, Card, Form, PrintableName, LoadResultView, Table } from '../ui/parts.js';
+import { EmptyList } from './empty-list.js';
 import type { ValuePreview } from './model.js';
-import { Pager, Preview } from './parts.js';
+import { CursorPager, Preview } from './parts.js';
 
 interface StoredEvent {
   readonly id: string;
   readonly type: string;
   readonly timeMs: number;
+  readonly position?: string;
   readonly stream?: string;
   readonly version?: number;
   readonly erased?: boolean;
@@ -31,6 +33,7 @@ export function Events({ prefix }: { readonly prefix: ByteString }): VNode {
     [stream, after],
     { pollIntervalMs: 5_000 },
   );
+  const none = `No ${after === undefined ? '' : 'older '}events${stream ? ` in the stream ${formatKey(stream)}` : ''}`;
   const filter = (field: (name: string) => string): void =>
     setParameters({ stream: parseKey(field('stream')) || undefined, after: undefined });
   return (
@@ -50,7 +53,9 @@ export function Events({ prefix }: { readonly prefix: ByteString }): VNode {
       <LoadResultView result={page}>
         {({ events }) =>
           events.length === 0 ? (
-            <EmptyState title="No events">Events appear here when they are published.</EmptyState>
+            <EmptyList kind="log" prefix={prefix} title={none}>
+              Events appear here when they are published.
+            </EmptyList>
           ) : (
             <Table columnTitles={['Time', 'Type', 'Stream', 'Data']}>
               {events.map((event) => (
@@ -60,8 +65,26 @@ export function Events({ prefix }: { readonly prefix: ByteString }): VNode {
           )
         }
       </LoadResultView>
-      <Pager after={after} next={page.data?.next} onChange={(cursor) => setParameters({ after: cursor })} />
+      <CursorPager after={after} next={page.data?.next} onChange={(cursor) => setParameters({ after: cursor })} />
     </Card>
+  );
+}
+
+/** The data of the event at a position of the log. */
+export function EventData({ prefix, position }: { readonly prefix: ByteString; readonly position: string }): VNode {
+  // A page lists the events before its cursor, and positions have a fixed length.
+  const query = { prefix, after: `${position}0`, limit: 1 };
+  const page = useLoad((stop) => getJson<EventPage>('/v1/kit/events', query, stop), [query]);
+  return (
+    <LoadResultView result={page}>
+      {({ events: [event] }) =>
+        event?.position === position && event.erased !== true ? (
+          <Preview value={event.data} label="Event data" />
+        ) : (
+          <p class="muted">The data of this event was erased or trimmed.</p>
+        )
+      }
+    </LoadResultView>
   );
 }
 

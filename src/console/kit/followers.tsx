@@ -4,19 +4,26 @@ import type { VNode } from 'preact';
 import { formatDuration } from '../../base/units.js';
 import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
-import { decodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
+import { linkTo } from '../data/route.js';
+import { decodeUtf8, encodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { buildJsonCall } from '../text/curl.js';
 import { formatTime, pluralize } from '../text/format.js';
 import { confirmAction } from '../ui/action.js';
-import { Badge, Card, EmptyState, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
+import { Badge, Card, PrintableName, Notice, LoadResultView, Table, WriteButton } from '../ui/parts.js';
+import { EmptyList } from './empty-list.js';
+import { EventData } from './events.js';
 import type { KitError } from './model.js';
+import { loadOverview, type Summary } from './overview.js';
 
 interface Follower {
   readonly name: string;
+  readonly kind: 'follow' | 'on';
   readonly lag: number;
   readonly types: readonly string[];
   readonly isActive: boolean;
-  readonly blocked?: { id: string; type: string; error: KitError; attempts: number; sinceMs: number };
+  readonly blocked?: { id: string; type: string; position: string; error: KitError; attempts: number; sinceMs: number };
+  /** For `on()`, which turns each event into a task. */
+  readonly queue?: Summary | undefined;
 }
 
 interface FollowerList {
@@ -24,8 +31,44 @@ interface FollowerList {
   readonly retentionMs?: number;
 }
 
+async function readFollowers(prefix: ByteString, stop: AbortSignal): Promise<FollowerList> {
+  const list = await getJson<FollowerList>('/v1/kit/followers', { prefix }, stop);
+  if (!list.followers.some(({ kind }) => kind === 'on')) return list;
+  const { summaries } = await loadOverview([prefix], stop);
+  const queueOf = ({ name }: Follower): Summary | undefined =>
+    summaries.find((summary) => summary.prefix === `${decodeUtf8(prefix)}c/${name}/`);
+  return { ...list, followers: list.followers.map((follower) => ({ ...follower, queue: queueOf(follower) })) };
+}
+
+function FollowerRow({ follower }: { readonly follower: Follower }): VNode {
+  const { name, lag, types, isActive, blocked, queue } = follower;
+  const { ready = 0, running = 0, delayed = 0, waiting = 0, stuck = 0, dead = 0 } = queue ?? {};
+  const isBlocked = blocked !== undefined || Boolean(queue?.blocked) || dead + stuck > 0;
+  const linkToTasks = (state: string, count: number, noun: string): VNode | false =>
+    count > 0 && (
+      <a href={linkTo('kit', { kind: 'queue', prefix: encodeUtf8(queue?.prefix ?? ''), state })}>
+        {pluralize(count, noun)}
+      </a>
+    );
+  return (
+    <tr>
+      <td>
+        <PrintableName text={name} />
+      </td>
+      <td>
+        <Badge tone={isBlocked ? 'bad' : isActive ? 'good' : 'plain'}>
+          {isBlocked ? 'blocked' : isActive ? 'active' : 'inactive'}
+        </Badge>{' '}
+        {linkToTasks('dead', dead, 'dead letter')} {linkToTasks('stuck', stuck, 'stuck task')}
+      </td>
+      <td>{pluralize(lag + ready + running + delayed + waiting + dead, 'event')}</td>
+      <td>{toPrintableLines(types.join(', '))}</td>
+    </tr>
+  );
+}
+
 export function Followers({ prefix }: { readonly prefix: ByteString }): VNode {
-  const loaded = useLoad((stop) => getJson<FollowerList>('/v1/kit/followers', { prefix }, stop), [], {
+  const loaded = useLoad((stop) => readFollowers(prefix, stop), [], {
     pollIntervalMs: 2_000,
   });
   return (
@@ -36,24 +79,13 @@ export function Followers({ prefix }: { readonly prefix: ByteString }): VNode {
       <LoadResultView result={loaded}>
         {({ followers }) =>
           followers.length === 0 ? (
-            <EmptyState title="No followers">
+            <EmptyList kind="log" prefix={prefix} title="No followers">
               A follower appears when a process first calls follow() or on().
-            </EmptyState>
+            </EmptyList>
           ) : (
             <Table columnTitles={['Follower', 'State', 'Lag', 'Event types']}>
-              {followers.map(({ name, lag, types, isActive, blocked }) => (
-                <tr key={name}>
-                  <td>
-                    <PrintableName text={name} />
-                  </td>
-                  <td>
-                    <Badge tone={blocked ? 'bad' : isActive ? 'good' : 'plain'}>
-                      {blocked ? 'blocked' : isActive ? 'active' : 'inactive'}
-                    </Badge>
-                  </td>
-                  <td>{pluralize(lag, 'event')}</td>
-                  <td>{toPrintableLines(types.join(', '))}</td>
-                </tr>
+              {followers.map((follower) => (
+                <FollowerRow key={follower.name} follower={follower} />
               ))}
             </Table>
           )
@@ -74,14 +106,19 @@ function BlockingEventNotice({
   readonly follower: Follower;
 }): VNode | null {
   if (blocked === undefined) return null;
-  const { id, type, error, attempts, sinceMs } = blocked;
+  const { id, type, position, error, attempts, sinceMs } = blocked;
   const skip = (): void =>
     confirmAction({
       title: 'Skip event',
       details: (
-        <p>
-          <PrintableName text={name} /> will never handle the event <PrintableName text={id} />.
-        </p>
+        <>
+          {' '}
+          <p>
+            <PrintableName text={name} /> will never handle the event <PrintableName text={id} /> of the type{' '}
+            <PrintableName text={type} />.
+          </p>
+          <EventData prefix={prefix} position={position} />
+        </>
       ),
       call: buildJsonCall('POST', '/v1/kit/followers', { prefix: decodeUtf8(prefix), follower: name, skip: id }),
       confirmLabel: 'Skip',

@@ -6,7 +6,8 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatCount } from '../text/format.js';
-import { Card, EmptyState, PrintableName, LoadResultView, Table } from '../ui/parts.js';
+import { Card, PrintableName, LoadResultView, Table } from '../ui/parts.js';
+import { EmptyList } from './empty-list.js';
 
 interface InstanceList {
   readonly instances: readonly {
@@ -30,9 +31,9 @@ export function Instances({ prefix }: { readonly prefix: ByteString }): VNode {
       <LoadResultView result={loaded}>
         {({ instances }) =>
           instances.length === 0 ? (
-            <EmptyState title="No healthy instances">
+            <EmptyList kind="service" prefix={prefix} title="No healthy instances">
               An instance is listed while it renews its registration.
-            </EmptyState>
+            </EmptyList>
           ) : (
             <Table columnTitles={['Address', 'Service', 'ID', 'TTL', 'Metadata']}>
               {instances.map(({ service, id, address, meta, ttlMs }) => (

@@ -60,6 +60,16 @@ export interface Task {
   };
 }
 
+export interface Step {
+  readonly name: string;
+  readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
+  readonly result?: ValuePreview;
+  readonly startedMs?: number;
+  readonly endedMs?: number;
+  readonly settledMs?: number;
+  readonly wait?: TaskWait;
+}
+
 export interface TaskBlocker {
   readonly prefix: string;
   readonly id: string;

@@ -25,7 +25,7 @@ type Figure =
   | 'oldestWaitingAgeMs'
   | 'busyKeyAgeMs';
 
-interface Summary extends Readonly<Partial<Record<Figure, number>>> {
+export interface Summary extends Readonly<Partial<Record<Figure, number>>> {
   readonly kind: 'queue' | 'log';
   readonly prefix: string;
   readonly isPaused?: boolean;
@@ -72,7 +72,6 @@ const prefixesPerRequestMax = 50;
 export function Overview({ prefixes }: { readonly prefixes: readonly ByteString[] }): VNode {
   const overview = useLoad((stop) => loadOverview(prefixes, stop), [prefixes], {
     pollIntervalMs: 5_000,
-    keepsPrevious: true,
   });
   const queues = overview.data?.summaries.filter(({ kind }) => kind === 'queue') ?? [];
   return (
@@ -115,7 +114,7 @@ function SummaryTable(props: { readonly summaries: readonly Summary[]; readonly 
   );
 }
 
-async function loadOverview(prefixes: readonly ByteString[], stop: AbortSignal): Promise<OverviewPage> {
+export async function loadOverview(prefixes: readonly ByteString[], stop: AbortSignal): Promise<OverviewPage> {
   const pages: OverviewPage[] = [];
   for (const left = [...prefixes].sort(); left.length > 0;) {
     const batch = left.splice(0, 1);

@@ -2,12 +2,10 @@
 
 import type { VNode } from 'preact';
 import { formatBytes } from '../../base/units.js';
-import { decodeUtf8, encodeUtf8, toPrintableLines, type ByteString } from '../text/bytes.js';
-import { buildJsonCall } from '../text/curl.js';
+import { encodeUtf8, toPrintableLines } from '../text/bytes.js';
 import { formatTime, indentJson, pluralize } from '../text/format.js';
-import { confirmAction } from '../ui/action.js';
-import { Badge, PrintableName, WriteButton } from '../ui/parts.js';
-import { linkToTask, type Task, type TaskBlocker, type TaskState, type TaskWait, type ValuePreview } from './model.js';
+import { Badge, Pager, PrintableName } from '../ui/parts.js';
+import { linkToTask, type TaskBlocker, type TaskWait, type ValuePreview } from './model.js';
 
 export function Preview({ value, label }: { readonly value: ValuePreview; readonly label: string }): VNode {
   const { format, text, isTruncated, bytes, version } = value;
@@ -53,80 +51,13 @@ export function BlockerDescription({ blocker }: { readonly blocker: TaskBlocker 
   );
 }
 
-interface PagerProps {
+interface CursorPagerProps {
   readonly after: string | undefined;
   readonly next: string | undefined;
   readonly onChange: (after: string | undefined) => void;
 }
 
-export function Pager({ after, next, onChange }: PagerProps): VNode {
-  return (
-    <footer>
-      {after !== undefined && <button onClick={() => onChange(undefined)}>First page</button>}
-      {next !== undefined && <button onClick={() => onChange(next)}>Next page</button>}
-    </footer>
-  );
-}
-
-const taskActions = {
-  retry: { title: 'Retry task', verb: 'Retry', effect: 'runs again now', request: { action: 'retry' } },
-  discard: {
-    title: 'Discard task',
-    verb: 'Discard',
-    effect: 'is given up, and its ordering key is released',
-    request: { action: 'discard' },
-  },
-  cancel: {
-    title: 'Cancel task',
-    verb: 'Cancel task',
-    effect: 'will not succeed, and the steps of a saga are undone',
-    request: { action: 'cancel' },
-  },
-  force: {
-    title: 'Discard task by force',
-    verb: 'Force discard',
-    effect:
-      'ends now, even if it is running. Its steps are neither undone nor confirmed, its ordering key is released, and its descendants are cancelled',
-    request: { action: 'discard', force: true },
-  },
-} as const;
-
-type TaskAction = keyof typeof taskActions;
-
-function listActions(state: TaskState, offersForce: boolean): TaskAction[] {
-  if (['succeeded', 'cancelled', 'discarded'].includes(state)) return [];
-  const ordinary: TaskAction[] = state === 'dead' || state === 'stuck' ? ['retry', 'discard'] : ['cancel'];
-  return offersForce ? [...ordinary, 'force'] : ordinary;
-}
-
-interface TaskActionsProps {
-  readonly prefix: ByteString;
-  readonly task: Task;
-  /** A forced discard is offered only on the task's own page, which shows the steps that it would leave. */
-  readonly offersForce?: boolean;
-}
-
-export function TaskActions({ prefix, task: { id, state }, offersForce = false }: TaskActionsProps): VNode {
-  const change = (action: TaskAction): void => {
-    const { title, verb, effect, request } = taskActions[action];
-    confirmAction({
-      title,
-      details: (
-        <p>
-          The task <PrintableName text={id} /> {effect}.
-        </p>
-      ),
-      call: buildJsonCall('POST', '/v1/kit/task', { prefix: decodeUtf8(prefix), id, ...request }),
-      confirmLabel: verb,
-      successMessage: 'The task was changed.',
-      isDangerous: action !== 'retry',
-    });
-  };
-  return (
-    <>
-      {listActions(state, offersForce).map((action) => (
-        <WriteButton onClick={() => change(action)}>{taskActions[action].verb}</WriteButton>
-      ))}
-    </>
-  );
+export function CursorPager({ after, next, onChange }: CursorPagerProps): VNode {
+  const onBack = after === undefined ? undefined : () => onChange(undefined);
+  return <Pager onBack={onBack} onNext={next === undefined ? undefined : () => onChange(next)} />;
 }

@@ -8,7 +8,7 @@ import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
 import { encodeUtf8, parseKey, formatKey, type ByteString } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
-import { EmptyState, Form, Heading, LoadResultView } from '../ui/parts.js';
+import { EmptyState, Form, Heading, LoadResultView, useReveal } from '../ui/parts.js';
 import { Events } from './events.js';
 import { Followers } from './followers.js';
 import { Instances } from './instances.js';
@@ -37,7 +37,16 @@ const viewsByKind = {
 const kindNames = Object.keys(viewsByKind) as KitKind[];
 
 export function KitScreen(): VNode {
-  const readable = currentUser.value?.readable ?? [];
+  const readable = currentUser.value?.readable;
+  return (
+    <>
+      <Heading title="Kit" description="Events, followers, tasks, schedules and services of kvorum/kit." />
+      {readable ? <KitBrowser readable={readable} /> : <p class="loading">Loading…</p>}
+    </>
+  );
+}
+
+function KitBrowser({ readable }: { readonly readable: readonly Span[] }): VNode {
   const items = useLoad((stop) => discoverKitItems(readable, stop), [readable], { pollIntervalMs: 30_000 });
   const { parameters } = route.value;
   const kind = kindNames.find((one) => one === parameters['kind']);
@@ -45,50 +54,48 @@ export function KitScreen(): VNode {
   const selected = kind !== undefined && prefix ? { kind, prefix } : undefined;
   const summarized = items.data?.items.flatMap((item) => (item.kind === 'service' ? [] : [item.prefix])) ?? [];
   const View = selected && viewsByKind[selected.kind].View;
+  const details = useReveal<HTMLDivElement>(selected?.prefix);
   const open = (field: (name: string) => string): void =>
     void (location.hash = linkTo('kit', { kind: field('kind'), prefix: parseKey(field('prefix')) }));
   return (
-    <>
-      <Heading title="Kit" description="Events, followers, tasks, schedules and services of kvorum/kit." />
-      <div class="split kit">
-        <section class="card" aria-label="Found">
-          <div class="list">
-            <a href={linkTo('kit', {})} aria-current={selected === undefined}>
-              Overview
-            </a>
-          </div>
-          <LoadResultView result={items}>
-            {(found) => kindNames.map((one) => <KitItemList kind={one} items={found.items} selected={selected} />)}
-          </LoadResultView>
-          {items.data?.more && <p class="muted">Some directories were not searched.</p>}
-          <Form onSubmit={open}>
-            <h3>Open by prefix</h3>
-            <input type="search" name="prefix" aria-label="Prefix" placeholder="emails/" required />
-            <div class="row">
-              <select name="kind" aria-label="Kind">
-                {kindNames.map((one) => (
-                  <option>{one}</option>
-                ))}
-              </select>
-              <button>Open</button>
-            </div>
-          </Form>
-        </section>
-        <div class="stack">
-          {selected && View ? (
-            <View key={selected.kind + selected.prefix} prefix={selected.prefix} />
-          ) : summarized.length > 0 ? (
-            <Overview prefixes={summarized} />
-          ) : (
-            items.data && (
-              <EmptyState title="No logs or task queues were found">
-                Logs, task queues and services appear here once they have keys.
-              </EmptyState>
-            )
-          )}
+    <div class="split kit">
+      <section class="card" aria-label="Found">
+        <div class="list">
+          <a href={linkTo('kit', {})} aria-current={selected === undefined}>
+            Overview
+          </a>
         </div>
+        <LoadResultView result={items}>
+          {(found) => kindNames.map((one) => <KitItemList kind={one} items={found.items} selected={selected} />)}
+        </LoadResultView>
+        {items.data?.more && <p class="muted">Some directories were not searched.</p>}
+        <Form onSubmit={open}>
+          <h3>Open by prefix</h3>
+          <input type="search" name="prefix" aria-label="Prefix" placeholder="emails/" required />
+          <div class="row">
+            <select name="kind" aria-label="Kind">
+              {kindNames.map((one) => (
+                <option>{one}</option>
+              ))}
+            </select>
+            <button>Open</button>
+          </div>
+        </Form>
+      </section>
+      <div class="stack" ref={details}>
+        {selected && View ? (
+          <View key={selected.kind + selected.prefix} prefix={selected.prefix} />
+        ) : summarized.length > 0 ? (
+          <Overview prefixes={summarized} />
+        ) : (
+          items.data && (
+            <EmptyState title="No logs or task queues were found">
+              Logs, task queues and services appear here once they have keys.
+            </EmptyState>
+          )
+        )}
       </div>
-    </>
+    </div>
   );
 }
 

@@ -9,19 +9,10 @@ import { linkTo, route } from '../data/route.js';
 import { encodeUtf8, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
 import { formatTime, pluralize } from '../text/format.js';
 import { Badge, Card, PrintableName, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
-import { linkToTask, type KitError, type Task, type TaskState, type TaskWait, type ValuePreview } from './model.js';
+import { linkToTask, type KitError, type Step, type Task, type TaskState, type ValuePreview } from './model.js';
 import { Messages, type TaskMessages } from './messages.js';
-import { BlockerDescription, Preview, TaskActions, WaitDescription } from './parts.js';
-
-interface Step {
-  readonly name: string;
-  readonly state: 'begun' | 'done' | 'confirmed' | 'undone';
-  readonly result?: ValuePreview;
-  readonly startedMs?: number;
-  readonly endedMs?: number;
-  readonly settledMs?: number;
-  readonly wait?: TaskWait;
-}
+import { BlockerDescription, Preview, WaitDescription } from './parts.js';
+import { TaskActions } from './task-actions.js';
 
 interface TaskDetails {
   readonly task: Task;

@@ -6,23 +6,14 @@ import { getJson } from '../data/api.js';
 import { useLoad } from '../data/load.js';
 import { route, setParameters } from '../data/route.js';
 import { decodeUtf8, encodeUtf8, parseKey, formatKey, toPrintableLines, type ByteString } from '../text/bytes.js';
-import { buildJsonCall } from '../text/curl.js';
+import { buildJsonCall, type ApiCall } from '../text/curl.js';
 import { formatCount, formatTime, pluralize } from '../text/format.js';
 import { confirmAction, showToast } from '../ui/action.js';
-import {
-  Badge,
-  Card,
-  EmptyState,
-  Form,
-  Notice,
-  PrintableName,
-  LoadResultView,
-  Table,
-  Tabs,
-  WriteButton,
-} from '../ui/parts.js';
+import { Badge, Card, Form, Notice, PrintableName, LoadResultView, Table, Tabs, WriteButton } from '../ui/parts.js';
+import { EmptyList } from './empty-list.js';
 import { linkToTask, taskTabs, type Task, type TaskTab } from './model.js';
-import { BlockerDescription, Pager, TaskActions, WaitDescription } from './parts.js';
+import { BlockerDescription, CursorPager, WaitDescription } from './parts.js';
+import { listStepOptions, TaskActions } from './task-actions.js';
 
 interface TaskList {
   readonly counts: Readonly<Record<string, number>>;
@@ -45,7 +36,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   const list = useLoad(
     (stop) => getJson<TaskList>('/v1/kit/tasks', { prefix, state, after, limit: pageSize }, stop),
     [state, after],
-    { pollIntervalMs: 2_000, keepsPrevious: true },
+    { pollIntervalMs: 2_000 },
   );
   const { counts = {}, stuck, overdue = [], next, isPaused } = list.data ?? {};
   const describe = (one: TaskTab): string => {
@@ -56,7 +47,8 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   };
   const find = (field: (name: string) => string): void =>
     void (location.hash = linkToTask(prefix, parseKey(field('id')), state));
-  const summary = (
+  const none = state === 'dead' ? 'No dead letters' : `No ${state} tasks`;
+  const summary = list.data && (
     <span class="muted">
       {isPaused && <Badge tone="warn">paused</Badge>} {pluralize(counts['workers'] ?? 0, 'worker')}
     </span>
@@ -87,9 +79,13 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
       <LoadResultView result={list}>
         {({ tasks }) =>
           tasks.length === 0 ? (
-            <EmptyState title={state === 'dead' ? 'No dead letters' : `No ${state} tasks`}>
+            <EmptyList
+              kind="queue"
+              prefix={prefix}
+              title={(after ?? next) === undefined ? none : `${none} on this page`}
+            >
               {next === undefined ? 'Choose another state above.' : 'The next page may have some.'}
-            </EmptyState>
+            </EmptyList>
           ) : (
             <Table columnTitles={['Task', 'Attempts', 'Started', 'Details', '']}>
               {tasks.map((task) => (
@@ -99,7 +95,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
           )
         }
       </LoadResultView>
-      <Pager after={after} next={next} onChange={(cursor) => setParameters({ after: cursor })} />
+      <CursorPager after={after} next={next} onChange={(cursor) => setParameters({ after: cursor })} />
     </Card>
   );
 }
@@ -141,9 +137,11 @@ function BulkRetry({ prefix }: { readonly prefix: ByteString }): VNode {
     after,
     limit: bulkRetryPageSize,
   };
+  const buildCall = (steps?: string): ApiCall => buildJsonCall('POST', '/v1/kit/dead-letters', { ...request, steps });
   const onDone = (response: Record<string, unknown>): void => {
     const { changed, refused, next } = response as { changed: number; refused: number; next?: string };
-    const refusals = refused === 0 ? '' : ` ${formatCount(refused)} need kvorum task retry with --steps.`;
+    const refusals =
+      refused === 0 ? '' : ` ${formatCount(refused)} stay dead, usually because a saga needs a choice for its steps.`;
     showToast(`Retried ${pluralize(changed, 'dead letter')}.${refusals}${next === undefined ? '' : ' More remain.'}`);
     setAfter(next);
   };
@@ -163,7 +161,11 @@ function BulkRetry({ prefix }: { readonly prefix: ByteString }): VNode {
           run again now.
         </p>
       ),
-      call: buildJsonCall('POST', '/v1/kit/dead-letters', request),
+      call: buildCall(),
+      choice: {
+        question: 'If a saga has a finished step that follows an undone one:',
+        options: [{ label: 'Leave the saga dead', call: buildCall(), isDefault: true }, ...listStepOptions(buildCall)],
+      },
       confirmLabel: 'Retry',
       successMessage: '',
       onDone,

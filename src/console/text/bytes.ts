@@ -6,6 +6,8 @@ export type ByteString = string;
 
 const strictUtf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const nonAsciiPattern = /[^\0-\x7f]/;
+/** The bytes of one UTF-8 character above ASCII, or else one such byte. */
+const sequencePattern = /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
 /** Controls, and the characters that are invisible or change the direction of text. */
 const hiddenCharacterPattern = /[\0-\x1f\x7f-\x9f\u061c\u200b\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g;
 
@@ -52,8 +54,13 @@ export function toPrintableLines(text: string): string {
 
 /** One line for any bytes, with `\xNN` for a hidden character or a byte that is not UTF-8. */
 export function toPrintable(bytes: ByteString): string {
-  const text = decodeUtf8(bytes) ?? bytes.replace(/[\x80-\xff]+/g, (run) => decodeUtf8(run) ?? escapeBytes(run));
+  const text = decodeUtf8(bytes) ?? bytes.replace(sequencePattern, (one) => decodeUtf8(one) ?? escapeBytes(one));
   return text.replace(hiddenCharacterPattern, (one) => escapeBytes(encodeUtf8(one)));
+}
+
+/** Removes the start of a character from the end of bytes that were cut short. */
+export function dropCutCharacter(bytes: ByteString): ByteString {
+  return bytes.replace(/(?:[\xc2-\xf4]|[\xe0-\xf4][\x80-\xbf]|[\xf0-\xf4][\x80-\xbf]{2})$/, '');
 }
 
 /** The form of a key that `parseKey` reads, as on the command line. */

@@ -47,3 +47,15 @@ function isJson(text: string): boolean {
     return false;
   }
 }
+
+/** Names are cut at their end on the screen, so a long beginning that all of them share is left out. */
+export function dropSharedBeginning(names: readonly string[]): string[] {
+  const [sharedLengthMax, keptLength] = [20, 6];
+  const sorted = [...names].sort();
+  const [first, last] = [[...(sorted[0] ?? '')], [...(sorted.at(-1) ?? '')]];
+  let length = 0;
+  while (length < first.length && first[length] === last[length]) length++;
+  if (length <= sharedLengthMax || names.length < 2) return [...names];
+  const dropped = first.slice(0, length - keptLength).join('');
+  return names.map((name) => `…${name.slice(dropped.length)}`);
+}

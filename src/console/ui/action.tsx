@@ -1,20 +1,27 @@
 // Every write is proposed here. A dialog shows what will change and the same request as a curl command, sends it
 // once on confirmation, and says whether it took effect.
 
-import { signal } from '@preact/signals';
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { ApiError, asApiError, curlCommand, fetchJson } from '../data/api.js';
+import { scopedSignal } from '../data/identity.js';
 import { reloadAll } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
 import { toPrintableLines } from '../text/bytes.js';
 import type { ApiCall } from '../text/curl.js';
 import { Dialog, Form, Notice } from './parts.js';
 
+/** A question that the user must answer before confirming. The chosen call replaces that of the action. */
+export interface Choice {
+  readonly question: ComponentChildren;
+  readonly options: readonly { readonly label: string; readonly call: ApiCall; readonly isDefault?: boolean }[];
+}
+
 export interface Action {
   readonly title: string;
   readonly details: ComponentChildren;
   readonly call: ApiCall;
+  readonly choice?: Choice | undefined;
   /** The label of the confirming button. */
   readonly confirmLabel: string;
   /** Shown after success. */
@@ -27,10 +34,10 @@ export interface Action {
   readonly onDone?: (response: Record<string, unknown>) => void;
 }
 
-const pendingAction = signal<Action | undefined>(undefined);
+const pendingAction = scopedSignal<Action | undefined>(undefined);
 /** Gives each action a dialog of its own, also when it replaces one that is open. */
 let actionDialogKey = 0;
-const toast = signal('');
+const toast = scopedSignal('');
 let toastTimer: number | undefined;
 
 export function confirmAction(action: Action): void {
@@ -42,6 +49,11 @@ export function showToast(text: string): void {
   toast.value = text;
   clearTimeout(toastTimer);
   toastTimer = setTimeout(() => (toast.value = ''), 4_000);
+}
+
+/** For the reads that prepare a dialog. */
+export function reportFailure(title: string, work: Promise<void>): void {
+  work.catch((error: unknown) => showToast(`${title}: ${toPrintableLines(asApiError(error).message)}`));
 }
 
 export function ActionOverlay(): VNode {
@@ -57,9 +69,9 @@ export function ActionOverlay(): VNode {
 
 /** Browsers offer no clipboard on a plain HTTP page of another machine, so the command is also shown. */
 export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
-  const [shown, setShown] = useState<ApiCall | undefined>(undefined);
+  const [isShown, setShown] = useState(false);
   const copy = (): void => {
-    setShown(call);
+    setShown(true);
     if (isSecureContext) navigator.clipboard.writeText(curlCommand(call)).catch(() => undefined);
   };
   return (
@@ -67,7 +79,7 @@ export function CurlButton({ call }: { readonly call: ApiCall }): VNode {
       <button type="button" class="quiet" onClick={copy}>
         Copy as curl
       </button>
-      {shown && <textarea class="curl" aria-label="curl command" readOnly rows={3} value={curlCommand(shown)} />}
+      {isShown && <textarea class="curl" aria-label="curl command" readOnly rows={3} value={curlCommand(call)} />}
     </>
   );
 }
@@ -80,13 +92,15 @@ function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
   const [typed, setTyped] = useState('');
   const [state, setState] = useState<'ready' | 'sending' | 'conflict' | ApiError>('ready');
   const [wasUncertain, setWasUncertain] = useState(false);
+  const [chosen, choose] = useState(action.choice?.options.find(({ isDefault }) => isDefault)?.call);
+  const call = chosen ?? action.call;
   const close = (): void => {
     if (pendingAction.value === action) pendingAction.value = undefined;
   };
   const confirm = async (): Promise<void> => {
     setState('sending');
     try {
-      const response = await fetchJson<Record<string, unknown>>(action.call);
+      const response = await fetchJson<Record<string, unknown>>(call);
       if (response['succeeded'] === false) throw new ApiError('another write came first', 412);
       close();
       showToast(action.successMessage);
@@ -100,19 +114,14 @@ function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
       reloadAll();
     }
   };
-  const isBlocked = state === 'sending' || state === 'conflict' || typed !== (action.confirmationText ?? '');
+  const isAnswered = typed === (action.confirmationText ?? '') && (action.choice === undefined || chosen !== undefined);
+  const isBlocked = state === 'sending' || state === 'conflict' || !isAnswered;
   return (
     <Dialog title={action.title} onClose={close}>
       <Form onSubmit={() => void confirm()}>
         {action.details}
-        {action.confirmationText !== undefined && (
-          <label>
-            <span>
-              Type <code>{action.confirmationText}</code> to confirm
-            </span>
-            <input value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
-          </label>
-        )}
+        {action.choice && <ChoiceField choice={action.choice} chosen={chosen} onChange={choose} />}
+        {action.confirmationText !== undefined && <TypedField text={action.confirmationText} onInput={setTyped} />}
         {state === 'conflict' && (
           <Notice tone="bad">
             Conflict: {wasUncertain ? retryConflictMessage : (action.conflictMessage ?? defaultConflictMessage)}
@@ -120,7 +129,7 @@ function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
         )}
         {typeof state === 'object' && <Notice tone="bad">{describeFailure(state)}</Notice>}
         <footer>
-          <CurlButton call={action.call} />
+          <CurlButton call={call} />
           <button type="button" onClick={close}>
             {state === 'ready' ? 'Cancel' : 'Close'}
           </button>
@@ -130,6 +139,35 @@ function ConfirmationDialog({ action }: { readonly action: Action }): VNode {
         </footer>
       </Form>
     </Dialog>
+  );
+}
+
+function TypedField({ text, onInput }: { readonly text: string; readonly onInput: (typed: string) => void }): VNode {
+  return (
+    <label>
+      <span>
+        Type <code>{text}</code> to confirm
+      </span>
+      <input onInput={(event) => onInput(event.currentTarget.value)} />
+    </label>
+  );
+}
+
+function ChoiceField(props: {
+  readonly choice: Choice;
+  readonly chosen: ApiCall | undefined;
+  readonly onChange: (call: ApiCall) => void;
+}): VNode {
+  return (
+    <fieldset>
+      <legend>{props.choice.question}</legend>
+      {props.choice.options.map(({ label, call }) => (
+        <label>
+          <input type="radio" name="choice" checked={call === props.chosen} onChange={() => props.onChange(call)} />
+          {label}
+        </label>
+      ))}
+    </fieldset>
   );
 }
 

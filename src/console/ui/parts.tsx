@@ -1,6 +1,6 @@
 // The small components that all screens share.
 
-import type { ComponentChildren, VNode } from 'preact';
+import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { LoadResult } from '../data/load.js';
 import { isReadOnly } from '../data/session.js';
@@ -108,8 +108,8 @@ export function LoadResultView<T>(props: {
   readonly children: (data: T) => ComponentChildren;
 }): VNode {
   const { data, error } = props.result;
-  // A banner above the screen reports a lost connection and rejected credentials.
-  const isReported = data !== undefined && (error?.status === 0 || error?.status === 401);
+  // A banner above the screen reports a lost connection.
+  const isReported = data !== undefined && error?.status === 0;
   return (
     <>
       {error && !isReported && (
@@ -120,6 +120,42 @@ export function LoadResultView<T>(props: {
       {data === undefined ? !error && <p class="loading">Loading…</p> : props.children(data)}
     </>
   );
+}
+
+interface PagerProps {
+  /** `undefined` on the first page. */
+  readonly onBack: (() => void) | undefined;
+  /** `undefined` on the last page, and while a page is loaded. */
+  readonly onNext: (() => void) | undefined;
+  readonly backLabel?: string;
+  readonly nextLabel?: string;
+}
+
+/** Its buttons stay once they have appeared, because a button that is removed or disabled loses the focus. */
+export function Pager({ onBack, onNext, backLabel = 'First page', nextLabel = 'Next page' }: PagerProps): VNode | null {
+  const hasPages = useRef(false);
+  hasPages.current ||= onBack !== undefined || onNext !== undefined;
+  if (!hasPages.current) return null;
+  return (
+    <div class="pager">
+      <button aria-disabled={onBack === undefined} onClick={onBack}>
+        {backLabel}
+      </button>
+      <button aria-disabled={onNext === undefined} onClick={onNext}>
+        {nextLabel}
+      </button>
+    </div>
+  );
+}
+
+/** Scrolls the element into view whenever `shown` changes to a value, unless its top is well within the window. */
+export function useReveal<Target extends HTMLElement>(shown: string | undefined): RefObject<Target | null> {
+  const element = useRef<Target>(null);
+  useLayoutEffect(() => {
+    const top = element.current?.getBoundingClientRect().top ?? 0;
+    if (shown && (top < 0 || top > innerHeight / 2)) element.current?.scrollIntoView();
+  }, [shown]);
+  return element;
 }
 
 interface TabsProps<Option> {

@@ -4,12 +4,17 @@ import { batch } from '@preact/signals';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { asApiError, fetchJson, send } from '../data/api.js';
+import { endIdentity, endIdentityForGood, scopedSignal } from '../data/identity.js';
 import { isSignInOpen, authRejection, token } from '../data/session.js';
 import { buildJsonCall } from '../text/curl.js';
 import { Dialog, Form, Notice, Tabs } from './parts.js';
 
+const signOutFailure = scopedSignal('');
+
 function setToken(text: string): void {
   batch(() => {
+    if (text === '') endIdentityForGood();
+    else endIdentity();
     token.value = text;
     authRejection.value = undefined;
     isSignInOpen.value = false;
@@ -18,10 +23,24 @@ function setToken(text: string): void {
 
 /** Ends a password login on the cluster too. The node refuses to do that for any other token, which stays valid. */
 export async function signOut(): Promise<void> {
-  await send({ method: 'DELETE', path: '/v1/login' }, { token: token.value }).catch(() => undefined);
-  token.value = '';
-  // No data of the previous user may stay on the page.
-  location.reload();
+  try {
+    await send({ method: 'DELETE', path: '/v1/login' }, { token: token.value });
+  } catch (cause) {
+    const { isTransient, message } = asApiError(cause);
+    if (isTransient) return void (signOutFailure.value = message);
+  }
+  setToken('');
+}
+
+export function SignOutFailure(): VNode | null {
+  if (signOutFailure.value === '') return null;
+  return (
+    <Notice tone="bad">
+      <span>Cannot sign out: {signOutFailure.value}. Your login may still be valid, even if this tab forgets it.</span>
+      <button onClick={() => void signOut()}>Retry</button>
+      <button onClick={() => setToken('')}>Forget the token</button>
+    </Notice>
+  );
 }
 
 async function obtainToken(method: string, field: (name: string) => string): Promise<string> {
@@ -30,7 +49,8 @@ async function obtainToken(method: string, field: (name: string) => string): Pro
     return (await fetchJson<{ token: string }>(login, { token: '' })).token;
   }
   const given = field('token').trim();
-  if (!/^kvt_\w+$/.test(given)) throw new Error('a token starts with kvt_, and has only letters, digits and _');
+  // Other characters would make `fetch` fail as if the node were down.
+  if (!/^[!-~]+$/.test(given)) throw new Error('a token or a JWT has no spaces, and only ASCII characters');
   await send({ path: '/v1/whoami' }, { token: given });
   return given;
 }
@@ -60,7 +80,7 @@ export function SignIn(): VNode {
         ) : (
           <label key="token">
             Token
-            <input name="token" type="password" autocomplete="off" placeholder="kvt_…" required />
+            <input name="token" type="password" autocomplete="off" placeholder="kvt_… or a JWT" required />
           </label>
         )}
         {failure && <Notice tone="bad">Cannot sign in: {failure}.</Notice>}

@@ -58,13 +58,19 @@ export function DiffView({
   readonly before: ByteString | undefined;
   readonly after: ByteString | undefined;
 }): VNode {
-  const lines = useMemo(() => diffValues(before, after), [before, after]);
+  const [isWhole, setWhole] = useState(false);
+  const lines = useMemo(() => diffValues(before, after, isWhole), [before, after, isWhole]);
   if (before === after) return <p class="muted">The values are the same.</p>;
   return (
     <div class="diff" role="region" aria-label="Difference" tabIndex={0}>
       {lines.map(({ kind, text }) => (
         <div class={kind}>{text}</div>
       ))}
+      {lines.some(({ hidesChanges }) => hidesChanges) && (
+        <button type="button" class="quiet" onClick={() => setWhole(true)}>
+          Show all changes
+        </button>
+      )}
     </div>
   );
 }
