@@ -110,3 +110,19 @@ test('a refusal fails the attempt of a task, and blocks a follower at the event 
   await cluster.advance(5_000);
   expect(await textOf(kv, 'seats')).toBe('2');
 });
+
+test('a follower commits a bounded increment by itself, so a later event may delete the counter', async () => {
+  await using cluster = await testCluster({ nodes: 1 });
+  const kv = cluster.client();
+  const shows = log(kv, 'shows/', { Booked: z.null(), Ended: z.null() });
+  await shows.publish({ type: 'Booked', data: null });
+  const { position } = await shows.publish({ type: 'Ended', data: null });
+  await using follower = shows.follow('seats', {
+    Booked: (_event, { tx }) => tx.increment('seats', 1, { max: 1 }),
+    Ended: (_event, { tx }) => tx.delete('seats'),
+  });
+  const errors: unknown[] = [];
+  follower.on('error', (error) => errors.push(error));
+  await follower.reached(position);
+  expect([errors, (await kv.history('seats')).map(({ entry }) => entry?.text())]).toEqual([[], [undefined, '1']]);
+});

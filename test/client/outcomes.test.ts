@@ -14,6 +14,7 @@ const refusedWrites: [string, (kv: Kvorum) => Promise<unknown>][] = [
   ['LEASE_NOT_FOUND', (kv) => kv.put('k', 'new', { lease: 7 })],
   ['LEASE_NOT_FOUND', (kv) => kv.revokeLease(7)],
   ['INVALID_ARGUMENT', (kv) => kv.increment('k')],
+  ['CONFLICT', (kv) => kv.increment('n', 1, { max: 0 })],
   ['FUTURE_REVISION', (kv) => kv.compact(1_000)],
 ];
 

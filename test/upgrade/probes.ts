@@ -71,4 +71,20 @@ export const probes: readonly Probe[] = [
     level: commandLevels.ttlLease,
     request: (kv) => kv.batch([{ increment: 'hits', ttlMs: 86_400_000 }]),
   },
+  {
+    name: 'a TTL of 30 days',
+    level: commandLevels.ttlLease,
+    request: (kv) => kv.put('month', '1', { ttlMs: kvLimits.leaseTtlMsMax }),
+  },
+  {
+    name: 'a TTL of 400 days',
+    level: commandLevels.longTtl,
+    request: (kv) => kv.put('cookie', '1', { ttlMs: kvLimits.keyTtlMsMax }),
+  },
+  {
+    name: 'a bounded increment',
+    level: commandLevels.boundedIncrement,
+    request: (kv) => kv.increment('seats', 1, { max: 0 }),
+    code: 'CONFLICT',
+  },
 ];
