@@ -44,13 +44,19 @@ export const counterMutants: readonly Mutant[] = [
     'CNT6',
     'a backup with a long TTL has a version whose readers drop its key',
     ['backup/header.ts', '&& byte === 1', '&& byte === 2'],
-    ['test/kv/ttl-leases.test.ts', 'fit into the header, which needs a new version only if it is large or has a long TTL lease'],
+    [
+      'test/kv/ttl-leases.test.ts',
+      'fit into the header, which needs a new version only if it is large or has a long TTL lease',
+    ],
   ),
   mutant(
     'CNT7',
     'a copy shortens a deadline to the longest ttlMs',
     ['client/leases/copied-ttl.ts', 'storeLimits.longLeaseTtlMsMax', 'storeLimits.keyTtlMsMax'],
-    ['test/cli/mirror-deadlines.slow.test.ts', 'the longest deadlines are not shortened, and rewriting their keys takes no more leases'],
+    [
+      'test/cli/mirror-deadlines.slow.test.ts',
+      'the longest deadlines are not shortened, and rewriting their keys takes no more leases',
+    ],
   ),
   mutant(
     'CNT8',

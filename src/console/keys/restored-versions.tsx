@@ -28,6 +28,7 @@ export interface RestorePlan {
 export const leftOutReason = 'a client holds the key with a lease, or the earlier lease or TTL has ended or is gone';
 
 const ttlMsMin = 1_000;
+const ttlMsMax = 400 * 86_400_000;
 const namedKeysMax = 10;
 
 export async function planRestores(differences: readonly Difference[]): Promise<RestorePlan> {
@@ -55,9 +56,17 @@ function chooseExpiry({ pastEntry, currentEntry }: Difference, leases: ReadonlyM
   if (current !== undefined && current.holdsTtlKeys !== true) return undefined;
   if (pastId === 0) return {};
   if (past === undefined || past.remainingMs <= 0) return undefined;
-  if (past.holdsTtlKeys === true) return { ttlMs: Math.max(ttlMsMin, past.remainingMs) };
+  if (past.holdsTtlKeys === true) return { ttlMs: toTtlMs(past.remainingMs) };
   // The holder of a deleted lock or claim has given it up, and would never release a restored one.
   return currentEntry === undefined ? undefined : { lease: pastId };
+}
+
+/**
+ * A TTL is rounded up by at most 5%, so up to there the longest `ttlMs` covers what its writer asked for. A longer time,
+ * which only the copy of an etcd lease has, is left for the node to refuse.
+ */
+function toTtlMs(remainingMs: number): number {
+  return remainingMs > 1.05 * ttlMsMax ? remainingMs : Math.min(Math.max(remainingMs, ttlMsMin), ttlMsMax);
 }
 
 /** What the plan does beyond writing the values. */
