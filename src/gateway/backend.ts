@@ -65,6 +65,8 @@ export type Query = {
     ReadConsistencyOptions & { readonly scanLimits?: ScanLimits | undefined };
 }[QueryKind];
 
+export type { ScanLimits };
+
 /** The result of a command or query. A failed condition is a result, with the code `CONFLICT`. */
 export type RequestResult<Request extends Command | Query> = Omit<
   EngineResponses[Request['kind']],

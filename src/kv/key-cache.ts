@@ -1,6 +1,6 @@
-// The key cache: the head (latest metadata) and value of recently used keys. The cache is stored in two flat
-// arrays. As objects, each key took 220 bytes (several times as much until V8 freed the garbage), and every
-// V8 garbage collection had to visit all keys.
+// The key cache: the values of recently read keys with their heads (latest metadata), and the recently used heads that
+// the key index lacks. The cache is stored in two flat arrays. As objects, each key takes 220 bytes, and every V8
+// garbage collection has to visit all keys.
 //
 // The cache holds only the latest state of a key and never affects results: a state machine with an empty
 // cache, as after a restart, computes the same results.
@@ -59,12 +59,14 @@ const admitEveryNthKey = 7;
 const secondChanceBytesMax = 8_192;
 
 export class KeyCache {
-  private readonly bytesMax: number;
+  private bytesMax: number;
+  private readonly valueBytesMax: number;
   private ring: RingBuffer;
 
   /** `capacityBytes` covers records and index together. 0 disables the cache. */
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
+    this.valueBytesMax = bytesMax * valueFractionMax;
     this.ring = new RingBuffer(Math.min(bytesMax, initialBytesMax));
   }
 
@@ -81,10 +83,16 @@ export class KeyCache {
     return readLatestMeta(ring.records, at + keyOffset + key.length);
   }
 
-  /** Like `get`, but does not count as a use, so that a scan does not displace the working set. */
-  peek(key: ByteString): LatestKeyMeta | undefined {
-    const at = this.ring.find(key);
-    return at === noSlot ? undefined : readLatestMeta(this.ring.records, at + keyOffset + key.length);
+  has(key: ByteString): boolean {
+    return this.ring.find(key) !== noSlot;
+  }
+
+  /** Gives up a part of the budget for good, and returns that memory. Only the records that lay in it are evicted. */
+  cede(bytes: number): Buffer {
+    this.bytesMax -= bytes;
+    const { ring } = this;
+    const isInRing = ring.capacityBytes > this.bytesMax && ring.records.length >= bytes;
+    return isInRing ? ring.cutOff(bytes) : Buffer.allocUnsafeSlow(bytes);
   }
 
   /** Returns a copy of the key's value if it is cached. `head` must be the key's latest state. */
@@ -96,7 +104,7 @@ export class KeyCache {
     return copyToPooled(ring.records.subarray(valueAt, valueAt + head.valueBytes));
   }
 
-  /** Records the latest state of a key. Must be called for every write. */
+  /** Records the latest state of a key. Must be called for every write of a key that the cache has. */
   set(key: ByteString, head: LatestKeyMeta): void {
     if (this.ring.isFull) this.grow();
     if (this.ring.find(key) !== noSlot || this.ring.shouldAdmitNewKey()) this.write(key, head, undefined);
@@ -107,7 +115,7 @@ export class KeyCache {
     const at = this.ring.find(key);
     if (at === noSlot || this.ring.records[at + hasValueFlagOffset] === 1) return;
     if (value.length > smallValueBytesMax) {
-      if (value.length > this.bytesMax * valueFractionMax) return;
+      if (value.length > this.valueBytesMax) return;
       if (value.length > this.ring.capacityBytes * valueFractionMax) this.grow();
       if (!this.ring.shouldAdmitNewKey()) return;
     }
@@ -118,7 +126,6 @@ export class KeyCache {
     const { ring: small } = this;
     if (small.capacityBytes >= this.bytesMax) return;
     this.ring = new RingBuffer(this.bytesMax);
-    // Ranges add nothing to the cache, so they would never get these heads back.
     for (const [key, head] of small.heads()) this.write(key, head, undefined);
   }
 
@@ -135,8 +142,8 @@ export class KeyCache {
 
 /** The ring of records and its index. A record is live as long as its slot points to it. */
 class RingBuffer {
-  readonly capacityBytes: number;
-  readonly records: Buffer;
+  capacityBytes: number;
+  records: Buffer;
   /** Once the ring is full, each new record evicts others. */
   isFull = false;
   private readonly slots: Int32Array;
@@ -159,7 +166,19 @@ class RingBuffer {
   }
 
   get usedBytes(): number {
-    return this.slots.byteLength + Math.max(this.writeOffset, this.endOffset);
+    return this.slots.byteLength + Math.min(this.records.length, Math.max(this.writeOffset, this.endOffset));
+  }
+
+  /** Removes the last bytes from the ring, and returns them. */
+  cutOff(bytes: number): Buffer {
+    const { records } = this;
+    const length = records.length - bytes;
+    this.endOffset = this.evictBeyond(length, this.oldestOffset, this.endOffset);
+    this.writeOffset = this.evictBeyond(length, 0, this.writeOffset);
+    this.lastKey = undefined;
+    this.capacityBytes -= bytes;
+    this.records = records.subarray(0, length);
+    return records.subarray(length);
   }
 
   *heads(): Generator<[ByteString, LatestKeyMeta]> {
@@ -216,6 +235,20 @@ class RingBuffer {
     records[at + recentlyUsedFlagOffset] = 0;
     writeByteString(records, at + keyOffset, key);
     return at;
+  }
+
+  /** Evicts those records between `from` and `to` that end after `limit`, and returns where the others end. */
+  private evictBeyond(limit: number, from: number, to: number): number {
+    const { records, slots } = this;
+    if (to <= limit) return to;
+    let keptEnd = from;
+    for (let at = from; at < to; at += uint32At(records, at)) {
+      const slot = uint32At(records, at + slotOffset);
+      const end = at + uint32At(records, at);
+      if (end <= limit) keptEnd = end;
+      else if (this.recordOffset(slot) === at) slots[slot + 1] = 0;
+    }
+    return keptEnd;
   }
 
   private recordOffset(slot: number): number {

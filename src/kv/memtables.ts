@@ -5,7 +5,7 @@
 // started. A flushed memtable is therefore kept until all such fetches have ended. Memtables are dropped
 // oldest first; otherwise an older one would hide newer data.
 
-import { assert, assertDefined } from '../base/assert.js';
+import { assert } from '../base/assert.js';
 import type { ByteString } from '../base/bytes.js';
 import type { DoneCallback } from '../base/env.js';
 import type { KeyRecord, KeySpan, Revision } from './commands.js';
@@ -21,17 +21,23 @@ import {
   type Version,
 } from './records/schema.js';
 import { CountCache } from './counts/count-cache.js';
-import { DeletedSpans } from './deleted-spans.js';
+import { toKeyInterval } from './counts/interval-counts.js';
 import { KeyCache } from './key-cache.js';
 import { PointReader, stopIfSlow, type Lookup, type SlowRead } from './point-reader.js';
-import { PrefixCache } from './prefix-cache.js';
-import { RangeCache, type LiveRecord } from './range-cache.js';
+import { KeyIndex } from './key-index/key-index.js';
+import { ReadAhead } from './key-index/read-ahead.js';
 import { compareKeys, Memtable } from './memtable.js';
 import type { OrderedStore, StoreRecord } from './store.js';
 import { decodeVersion, toKeyRecord, verifyAgainstLatestMeta } from './records/version-record.js';
 
 /** The most keys that are remembered as absent. With keys of the largest size, they take 2 MiB. */
 const absentKeysMax = 512;
+/** The key index takes its memory from the key cache, up to this fraction of their budget. */
+const keyIndexFractionMax = 2 / 3;
+/** A longer slice belongs to a bulk write, which would evict many pages for keys that it is about to delete. */
+const indexedSliceKeysMax = 1_024;
+/** With more deletions since a scan's revision, its slice is cheaper to fetch from the store. */
+const restoredKeysMax = 4_096;
 
 /**
  * Identifies an open fetch, and keeps in memory the memtables that the fetch may need. A hold is released
@@ -54,13 +60,21 @@ export interface MergeResult {
   readonly candidates: KeyWithLatestMeta[];
 }
 
+/** What remains of a span to be scanned after a slice. */
+export function spanAfterSlice(span: KeySpan, { coveredSpan }: MergeResult, reverse: boolean): KeySpan {
+  if (reverse) return { start: span.start, end: coveredSpan.start };
+  return coveredSpan.end === undefined ? { start: '', end: '' } : { start: coveredSpan.end, end: span.end };
+}
+
 /**
  * A merged view of the active memtable, the one being flushed, those pinned by open fetches, and the store.
  */
 export class Memtables {
   readonly countCache: CountCache;
-  readonly rangeCache: RangeCache;
-  readonly deletedSpans = new DeletedSpans();
+  readonly keyIndex: KeyIndex;
+  readonly readAhead: ReadAhead;
+  /** The work that the ranges of commands have done in the key index since one of them last yielded. */
+  keysTakenSinceYield = 0;
   /** Every synchronous read of the store goes through it. */
   readonly reader: PointReader;
   private readonly spareBlocks: Buffer[] = [];
@@ -76,7 +90,6 @@ export class Memtables {
   private readonly openPins = new Set<FetchPin>();
   private nextPinId: FetchPin = 1;
   private readonly keyCache: KeyCache;
-  private readonly prefixCache: PrefixCache;
   /**
    * Keys that were recently found to have neither a record nor a tombstone. A transaction looks up a new key
    * both to plan and to write it, and each miss costs two store reads.
@@ -88,11 +101,8 @@ export class Memtables {
   constructor(store: OrderedStore, cacheBytesMax: number) {
     this.reader = new PointReader(store);
     this.keyCache = new KeyCache(cacheBytesMax);
-    this.rangeCache = new RangeCache(this.keyCache, (key) => {
-      const head = this.latestMetaInMemory(key) ?? this.reader.withoutBlocking(() => this.latestMetaInStore(key));
-      return head === 'slow' ? undefined : head;
-    });
-    this.prefixCache = new PrefixCache(cacheBytesMax);
+    this.keyIndex = new KeyIndex(keyIndexFractionMax * cacheBytesMax, (bytes) => this.keyCache.cede(bytes));
+    this.readAhead = new ReadAhead(store, this);
     this.countCache = new CountCache(cacheBytesMax);
     this.absentKeyLimit = cacheBytesMax === 0 ? 0 : absentKeysMax;
   }
@@ -110,19 +120,20 @@ export class Memtables {
     return this.firstPinAfterFlush.length;
   }
 
-  /** Memory used by the key cache and, as an estimate, by all memtables. */
+  /** Memory used by the key cache and the key index and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
-    return { keys: this.keyCache.usedBytes, groups: this.memtables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
+    const keys = this.keyCache.usedBytes + this.keyIndex.allocatedBytes;
+    return { keys, groups: this.memtables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
   }
 
   /** Adds a version or a tombstone to the active memtable. */
   add(version: Version): void {
     this.activeMemtable.add(version);
     this.absentKeys.delete(version.key);
-    this.keyCache.set(version.key, version);
-    this.prefixCache.onWrite(version.key, !version.deleted);
+    const isIndexed = !version.deleted && this.keyIndex.covers(version.key);
+    if (!isIndexed || this.keyCache.has(version.key)) this.keyCache.set(version.key, version);
+    this.keyIndex.onWrite(version);
     this.countCache.onWrite(version);
-    this.deletedSpans.onWrite(version);
   }
 
   /**
@@ -160,7 +171,6 @@ export class Memtables {
     this.frozenMemtable = this.activeMemtable;
     this.activeMemtable = new Memtable(this.spareBlocks);
     this.memtables.unshift(this.activeMemtable);
-    this.deletedSpans.dropUnused();
     return this.frozenMemtable;
   }
 
@@ -193,8 +203,10 @@ export class Memtables {
   tryLatestMeta(key: ByteString): LatestKeyMeta | undefined | SlowRead {
     const cached = this.keyCache.get(key);
     if (cached !== undefined) return cached;
-    if (this.absentKeys.has(key)) return undefined;
-    const head = this.latestMetaInMemory(key) ?? this.latestMetaInStore(key);
+    const indexed = this.keyIndex.get(key);
+    if (typeof indexed === 'object') return indexed;
+    if (indexed === 'absent' || this.absentKeys.has(key)) return undefined;
+    const head = this.latestMetaInMemory(key) ?? this.latestMetaInStore(key, indexed === 'unknown');
     // Repeated lookups would make a key that is used once look like part of the working set.
     if (head === 'slow' || this.reader.isPrefetching) return head;
     if (head !== undefined) this.keyCache.set(key, head);
@@ -212,7 +224,7 @@ export class Memtables {
     const version = this.tryReadVersion(key, head.modRevision, head.sub);
     if (version === 'slow') return version;
     const found = verifyAgainstLatestMeta(head, version);
-    this.keyCache.setValue(key, head, found.value);
+    this.cacheValue(key, head, found.value);
     return toKeyRecord(found);
   }
 
@@ -224,8 +236,9 @@ export class Memtables {
 
   /** Caches a fetched and verified value, unless the key has been written since. */
   cacheFetched({ key, modRevision, sub, value }: Version): void {
-    const head = this.keyCache.get(key);
-    if (head?.modRevision === modRevision && head.sub === sub) this.keyCache.setValue(key, head, value);
+    const head = this.keyCache.get(key) ?? this.keyIndex.get(key);
+    if (typeof head === 'string') return;
+    if (head.modRevision === modRevision && head.sub === sub) this.cacheValue(key, head, value);
   }
 
   /** A version in history, from memory or the store. Throws CORRUPT if there is none. */
@@ -269,37 +282,42 @@ export class Memtables {
     return undefined;
   }
 
-  /** The live keys of a span in ascending order, if the prefix cache has them. */
-  cachedKeysInSpan(span: KeySpan): readonly KeyWithLatestMeta[] | undefined {
-    return this.prefixCache.getKeys(span)?.map((key) => {
-      const version = this.versionInMemory(key);
-      return { key, latestMeta: version ?? assertDefined(this.latestMeta(key), 'a key that exists'), version };
-    });
-  }
-
-  /** The number of a span's live keys, if the prefix cache has them. */
-  countCachedKeys(span: KeySpan): number | undefined {
-    return this.prefixCache.getKeys(span)?.length;
-  }
-
-  /** Offers the complete list of a span's live keys to the prefix cache. */
-  cacheKeysInSpan(span: KeySpan, found: readonly KeyWithLatestMeta[]): void {
-    this.prefixCache.set(
+  /**
+   * Like a fetch and its `merge`, from the key index. The candidates include every key that existed at `revision`, but
+   * no older tombstones. Returns `undefined` if the slice must be fetched.
+   */
+  sliceFromIndex(span: KeySpan, limit: number, reverse: boolean, revision: Revision): MergeResult | undefined {
+    const { journal } = this.countCache;
+    const slice = this.keyIndex.slice(
       span,
-      found.map(({ key }) => key),
+      limit,
+      reverse,
+      revision < journal.completeAfterRevision ? revision : Infinity,
     );
+    if (slice === undefined || slice.deletedRevision <= revision) return slice;
+    const { coveredSpan } = slice;
+    const deletedKeys = journal.findDeletedKeys(revision, toKeyInterval(coveredSpan));
+    if (deletedKeys === undefined || deletedKeys.length > restoredKeysMax) return undefined;
+    const candidates: KeyWithLatestMeta[] = slice.candidates;
+    for (const key of deletedKeys) {
+      const version = this.versionInMemory(key);
+      if (version === undefined) return undefined;
+      // Otherwise the key has been created again, and the index has it.
+      if (version.deleted) candidates.push({ key, latestMeta: version, version });
+    }
+    return { coveredSpan, candidates: candidates.sort((a, b) => compareKeys(a.key, b.key)) };
   }
 
   /**
    * Merges the memtables over fetched live-key (`L/`) records and, where needed, tombstone (`T/`) records, to
    * give the latest state of the keys in a span. Both fetches must use the same limit and direction, and the
-   * caller must have opened a hold before them.
+   * caller must have opened a hold before them. The result is offered to the key index.
    */
   merge(
     span: KeySpan,
     limit: number,
     reverse: boolean,
-    live: readonly LiveRecord[],
+    live: readonly StoreRecord[],
     tombstones: readonly StoreRecord[],
   ): MergeResult {
     const memory = this.keysInMemory(span, limit, reverse);
@@ -314,7 +332,16 @@ export class Memtables {
         coveredSpan = truncateSpan(coveredSpan, withoutPrefix(last.key), reverse);
       }
     }
-    return { coveredSpan, candidates: this.mergeCoveredSpan(coveredSpan, memory, liveAscending, tombstonesAscending) };
+    const candidates = this.mergeCoveredSpan(coveredSpan, memory, liveAscending, tombstonesAscending);
+    if (candidates.length <= indexedSliceKeysMax) this.keyIndex.offer(coveredSpan, candidates);
+    return { coveredSpan, candidates };
+  }
+
+  /** A head that the key index has enters the key cache only with its value. */
+  private cacheValue(key: ByteString, head: LatestKeyMeta, value: Uint8Array): void {
+    const isNew = !this.keyCache.has(key) && !this.reader.isPrefetching;
+    if (isNew && this.keyIndex.covers(key)) this.keyCache.set(key, head);
+    this.keyCache.setValue(key, head, value);
   }
 
   private cachedRecord(key: ByteString, head: LatestKeyMeta): KeyRecord | undefined {
@@ -326,7 +353,7 @@ export class Memtables {
   private mergeCoveredSpan(
     covered: KeySpan,
     memory: readonly ByteString[],
-    live: readonly LiveRecord[],
+    live: readonly StoreRecord[],
     tombstones: readonly StoreRecord[],
   ): KeyWithLatestMeta[] {
     const candidates: KeyWithLatestMeta[] = [];
@@ -349,8 +376,7 @@ export class Memtables {
       if (version !== undefined) {
         candidates.push({ key, latestMeta: version, version });
       } else if (key === liveKeyOnly && liveRecord !== undefined) {
-        const latestMeta = liveRecord.head ?? decodeLive(liveRecord.value, liveRecord.key);
-        candidates.push({ key, latestMeta, version: undefined });
+        candidates.push({ key, latestMeta: decodeLive(liveRecord.value, liveRecord.key), version: undefined });
       } else if (tombstone !== undefined) {
         candidates.push({ key, latestMeta: decodeTombstone(tombstone.value, tombstone.key), version: undefined });
       }
@@ -373,9 +399,9 @@ export class Memtables {
     return record === 'slow' ? record : decodeVersion(record, key, revision, sub);
   }
 
-  private latestMetaInStore(key: ByteString): LatestKeyMeta | undefined | SlowRead {
+  private latestMetaInStore(key: ByteString, mayBeLive: boolean): LatestKeyMeta | undefined | SlowRead {
     const storeKey = liveKey(key);
-    const record = this.reader.tryGet(storeKey);
+    const record = mayBeLive ? this.reader.tryGet(storeKey) : undefined;
     if (record === 'slow') return record;
     if (record !== undefined) return decodeLive(record, storeKey);
     const deletedKey = tombstoneKey(key);

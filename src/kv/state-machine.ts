@@ -30,6 +30,7 @@ import { commandLookups, writeLookups } from './operations/lookups.js';
 import { measureRange, type TouchedRange } from './operations/write-size.js';
 import type { Lookup, SlowRead } from './point-reader.js';
 import { countKeys, type CountResult, type CountQuery } from './reading/count.js';
+import { readShortPage, type ShortPage, type ShortPageQuery } from './reading/short-pages.js';
 import { readPage, type RangePage, type RangeQuery } from './reading/pages.js';
 import {
   readChanges,
@@ -80,6 +81,7 @@ export type { HeavyRead } from './reading/reads.js';
 export type { ChangesPage, ChangesQuery, KeyHistoryQuery } from './reading/history.js';
 export type { CountResult, CountQuery } from './reading/count.js';
 export type { RangePage, RangeQuery } from './reading/pages.js';
+export type { CreationOrder, ShortPage, ShortPageQuery } from './reading/short-pages.js';
 export type { RevisionBatch } from './reading/revisions.js';
 
 /**
@@ -140,7 +142,7 @@ export class StateMachine {
   /** The garbage collector for compacted history. */
   readonly gc: GarbageCollector;
 
-  /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache. */
+  /** `load` must succeed before any other call. `cacheBytesMax` is the size of the key cache and the key index. */
   constructor(store: OrderedStore, formatSupport: FormatSupport, kinds: TableKinds, cacheBytesMax: number) {
     this.store = store;
     this.formatSupport = formatSupport;
@@ -383,7 +385,7 @@ export class StateMachine {
     return this.tables.leases.earliestDeadlineMs(nowMs);
   }
 
-  /** Memory used by the key cache and, as an estimate, by all memtables. */
+  /** Memory used by the key cache and the key index and, as an estimate, by all memtables. */
   get memoryBytes(): Record<'keys' | 'groups', number> {
     return this.memtables.memoryBytes;
   }
@@ -566,6 +568,11 @@ export class StateMachine {
     readPage(this.scanSource, query, throttle, done);
   }
 
+  /** Like `range`, but synchronous. Returns `undefined` unless the page is short and the key index has it. Throws CORRUPT. */
+  readShortPage(query: ShortPageQuery): ShortPage | undefined {
+    return readShortPage(this.scanSource, query);
+  }
+
   /** Counts the keys of a range at `query.revision`, or at the current revision. Fails like `range`. */
   count(
     query: CountQuery,
@@ -680,6 +687,7 @@ export class StateMachine {
       this.txn.contentHash.set(applied.contentHashHigh, applied.contentHashLow);
     }
     this.dataSize.load(this.store, applied);
+    this.memtables.keyIndex.open(this.appliedState.revision);
     this.frozenState = this.appliedState;
     this.durableState = this.appliedState;
     this.hashes.push(this.appliedState.appliedIndex, this.appliedState.stateHashHigh, this.appliedState.stateHashLow);

@@ -18,11 +18,14 @@ function putAll(keys: readonly string[], leaseId?: number): ClientOperation {
   return { kind: 'transaction', compare: [], success, failure: [] };
 }
 
-/** A store whose count cache has intervals of 8 keys, slices of 128, and a journal of about 570 changes. */
+/** A restarted store, whose key index is empty. Its count cache has intervals of 8 keys, slices of 128, and a journal of about 570 changes. */
 function benchWith(keys: readonly string[]): Bench {
   const bench = new Bench(65_536);
   bench.run(putAll(keys));
   bench.write();
+  bench.restart();
+  // The key index does not read ahead on a slow disk.
+  bench.store.slowDatabases = 'main';
   return bench;
 }
 
@@ -101,6 +104,14 @@ test('a count equals a scan at its revision, under any writes, flushes, compacti
     }),
     { numRuns: iterations(1_500, 15) },
   );
+});
+
+test('a count of keys that the key index has reads nothing from the store', () => {
+  const bench = new Bench();
+  bench.runAll([putAll(keysFrom(0, 1_000)), deleteRange(keyAt(100), keyAt(200))]);
+  bench.write();
+  const counts = (): void => expect([bench.count(1), bench.count(2, keyAt(50), keyAt(251))]).toEqual([1_000, 101]);
+  expect(recordsFetched(bench, counts)).toBe(0);
 });
 
 test('a repeated count reads nothing from the store, after writes and at the revisions between them', () => {

@@ -353,9 +353,11 @@ describe('memtables', () => {
     const bench = new Bench();
     bench.runAll(Array.from({ length: 12_000 }, (_, i) => put(`k${i}`, '')));
     bench.write();
+    bench.restart();
     bench.run(deleteRange('k1', 'k2'));
     bench.write();
     expect(bench.machine.pinnedMemtableCount).toBe(0);
+    bench.restart();
     const page = bench.startRange({ pageRecordsMax: 1 });
     const count = bench.startCount();
     // The count begins its first fetch.

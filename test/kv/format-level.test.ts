@@ -25,7 +25,8 @@ class Node {
 
   constructor(software: FormatSupport = newer, store = new FakeStore()) {
     this.store = store;
-    this.machine = machineOf(store, software);
+    // Without a cache, a range delete waits for the store.
+    this.machine = machineOf(store, software, undefined, 0);
     let outcome: Error | 'none' | undefined;
     this.machine.load((error) => (outcome = error ?? 'none'));
     store.drain();

@@ -140,6 +140,17 @@ test('the cache grows to its full size when needed', () => {
   expect(heldOf(cache, keys)).toBeGreaterThan(19_900);
 });
 
+test('a cache that cedes memory keeps its other keys, and stays within the rest', () => {
+  const cache = new KeyCache(100_000);
+  const keys = names(1_000, 'key');
+  for (const key of keys) cache.set(key, head);
+  const heldBefore = heldOf(cache, keys);
+  cache.cede(20_000).fill(0xff);
+  expect(heldOf(cache, keys) / heldBefore).toBeGreaterThan(0.75);
+  for (const key of names(5_000, 'other')) cache.set(key, head);
+  expect(cache.usedBytes).toBeLessThanOrEqual(80_000);
+});
+
 test('keys with the same hash are distinguished', () => {
   const cache = new KeyCache(100_000);
   // A collision of FNV-1a.
@@ -154,8 +165,10 @@ test('the cache only ever returns the latest state of a key', () => {
     const random = new Prng(bytesMax);
     const cache = new KeyCache(bytesMax);
     const newest = new Map<string, { head: LatestKeyMeta; value: Buffer }>();
+    const ceded: Buffer[] = [];
     let valuesFound = 0;
     for (let step = 1; step <= iterations(20_000, 5_000); step++) {
+      if (step % 500 === 0 && step < 4_000) ceded.push(cache.cede(Math.floor(bytesMax / 14)).fill(0xff));
       const number = random.integer(0, bytesMax / 100);
       const key = `${number}`.padEnd(1 + (number % 40), '\xff');
       let state = newest.get(key);
@@ -178,5 +191,6 @@ test('the cache only ever returns the latest state of a key', () => {
       else expect(state.value.equals(value), `value ${++valuesFound}`).toBe(true);
     }
     expect(valuesFound).toBeGreaterThan(100);
+    expect(Buffer.concat(ceded).every((byte) => byte === 0xff)).toBe(true);
   }
 });

@@ -1,4 +1,4 @@
-// The fast paths of ranges: heads from the key cache, synchronous reads of small values, and the skipping
+// The fast paths of ranges: heads from the key index, synchronous reads of small values, and the skipping
 // of deleted keys. They need more keys than the state machine's property test has.
 
 import * as fc from 'fast-check';
@@ -6,7 +6,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { assertDefined } from '../../src/base/assert.js';
 import type { ClientOperation, KeyRecord } from '../../src/kv/commands.js';
 import { liveKey, versionKey } from '../../src/kv/records/schema.js';
-import type { RangePage, RangeQuery } from '../../src/kv/state-machine.js';
+import type { ApplyProgress, RangePage, RangeQuery } from '../../src/kv/state-machine.js';
 import { iterations } from '../iterations.js';
 import type { SlowDatabases } from './fake-store.js';
 import { Bench, del, deleteRange, keysOf, put, text, wholeRange } from './helpers.js';
@@ -40,39 +40,59 @@ function countReads(bench: Bench, read: () => unknown): Record<'fetches' | 'keys
 }
 
 describe('a listing', () => {
-  test('of recently written keys takes their heads from the cache', () => {
+  test('of recently written keys takes their heads from the key index', () => {
     const bench = createFilled(200);
     const list = (): { records: number; values: number } => countReads(bench, () => bench.range());
-    expect([list(), list()]).toMatchObject([{ values: 200 }, { records: 0, values: 200 }]);
+    expect([list(), list()]).toMatchObject([
+      { records: 0, values: 200 },
+      { records: 0, values: 200 },
+    ]);
     bench.run(put(keyAt(7), 'other'));
     bench.write();
     expect(list()).toMatchObject({ records: 0, values: 200 });
     expect(text(bench.range().records[7])).toBe('other');
   });
 
-  test('of keys that are not ASCII fetches their records, which is cheaper for them', () => {
-    const bench = createFilled(100);
-    bench.runAll(numbers(0, 100).map((number) => put(`\xff${keyAt(number)}`, 'value')));
-    bench.write();
-    bench.range({ end: 'l' });
-    const list = (): number => countReads(bench, () => bench.range({ start: 'l' })).records;
-    expect([list(), list(), list()]).toEqual([0, 512, 512]);
+  test('after a restart fetches its heads once', () => {
+    const bench = createFilled(200);
+    bench.restart();
+    const list = (): number => countReads(bench, () => expect(bench.range().records).toHaveLength(200)).fetches;
+    expect([list(), list()]).toEqual([1, 0]);
   });
 
-  test('with a single key that is not ASCII keeps fetching records', () => {
-    const bench = createFilled(100);
-    bench.run(put(`${keyAt(0)}\xff`, 'value'));
-    bench.write();
-    const list = (): number => countReads(bench, () => bench.range()).records;
-    expect([list(), list(), list(), list()]).not.toContain(0);
+  test.each([
+    ['none', true],
+    ['main', false],
+  ] as const)(
+    'of short pages after a restart reads ahead, unless the disk is slow (%s)',
+    (slowDatabases, readsAhead) => {
+      const bench = createFilled(500);
+      bench.restart();
+      bench.store.slowDatabases = slowDatabases;
+      const read = (at: number): unknown => bench.range({ start: keyAt(10 * at), limit: 2 });
+      expect(countReads(bench, () => numbers(0, 50).map(read)).fetches).toBe(readsAhead ? 9 : 50);
+    },
+  );
+
+  test('that is short takes one piece with its count, and verifies each value', () => {
+    const bench = createFilled(200);
+    const query = { ...wholeRange, start: keyAt(10), limit: 2, wantsCount: true };
+    expect(bench.machine.readShortPage(query)).toMatchObject({
+      records: bench.range(query).records,
+      more: true,
+      count: 190,
+    });
+    // The store has lost the last write of the record, but the older one is intact.
+    const other = createFilled(200, 0, 'other');
+    bench.store.records.set(versionKey(11, 0), assertDefined(other.store.records.get(versionKey(11, 0)), 'the record'));
+    expect(() => bench.machine.readShortPage(query)).toThrow(/was written with/);
   });
 
   test('returns the values of its revision if writes overtake it', () => {
     const bench = createFilled(100);
     bench.range();
     const listing = bench.startRange({});
-    // The heads are read now, and the values after the writes.
-    bench.store.step();
+    // The heads have been read, and the values are read after the writes.
     bench.runAll([put(keyAt(1), 'newer'), put(keyAt(2), 'newer')]);
     bench.machine.getAt(keyAt(1), 0);
     const overtaking = bench.startRange({});
@@ -121,9 +141,6 @@ describe('a listing', () => {
   ])('fails on %s that is corrupt, each time', (_, storeKey) => {
     const bench = createFilled(100);
     bench.restart();
-    // With most heads in the cache, the listing reads the others one by one.
-    for (const at of numbers(0, 45)) bench.machine.getAt(keyAt(at), 0);
-    bench.range({ end: keyAt(45), limit: 40 });
     const record = assertDefined(bench.store.records.get(storeKey), 'the record');
     record.set([(record.at(-1) ?? 0) ^ 1], record.length - 1);
     for (let count = 0; count < 3; count++)
@@ -132,19 +149,38 @@ describe('a listing', () => {
   });
 });
 
-describe('deleted keys that are not flushed yet', () => {
+test('an entry of many small range deletes yields, although the key index has their keys', () => {
+  const bench = createFilled(3_000);
+  using applyEntry = vi.spyOn(bench.machine, 'applyEntry');
+  const results = bench.runAll(numbers(0, 30).map((at) => deleteRange(keyAt(100 * at), keyAt(100 * at + 100))));
+  expect(results.map(({ count }) => count)).toEqual(Array(30).fill(100));
+  expect(applyEntry.mock.results.map(({ value }) => (value as ApplyProgress).kind).join()).toBe('more,more,more,done');
+});
+
+describe('deleted keys', () => {
   test('take a few fetches in reverse, however small the limit', () => {
-    const bench = createFilled(1_001);
+    const bench = createFilled(1_001, 0);
     bench.run(deleteRange(keyAt(1), undefined));
     const read = (): void => expect(keysOf(bench.range({ limit: 1, reverse: true }))).toEqual([keyAt(0)]);
     expect(countReads(bench, read).fetches).toBe(5);
   });
 
+  test('are not fetched for a revision just before their deletion', () => {
+    const bench = createFilled(300);
+    bench.runAll([deleteRange('', keyAt(100)), deleteRange('', keyAt(200)), put(keyAt(101), 'again')]);
+    const read = (): void =>
+      expect(keysOf(bench.range({ limit: 3, revision: 301 }))).toEqual([100, 101, 102].map(keyAt));
+    expect(countReads(bench, read).fetches).toBe(0);
+  });
+
   test('are fetched only once at the head of a queue', () => {
     const bench = createFilled(300);
+    bench.restart();
+    const fetchRange = vi.spyOn(bench.store, 'fetchRange');
     for (const head of numbers(0, 200)) {
-      const { keys } = countReads(bench, () => expect(keysOf(bench.range({ limit: 1 }))).toEqual([keyAt(head)]));
-      expect(keys).toBeLessThanOrEqual(18);
+      expect(keysOf(bench.range({ limit: 1 }))).toEqual([keyAt(head)]);
+      const starts = fetchRange.mock.calls.splice(0).map(([{ start }]) => start);
+      if (head > 0) expect(starts.filter((start) => start < liveKey(keyAt(head)))).toEqual([]);
       bench.run(del(keyAt(head)));
     }
     bench.run(put(keyAt(100), 'again'));

@@ -100,7 +100,7 @@ describe('delete range', () => {
   });
 
   it('requests the range before it has any effect, and executes earlier commands once', () => {
-    const bench = new Bench();
+    const bench = new Bench(0);
     bench.runAll([put('a', '1'), put('b', '2')]);
     bench.write();
     const { machine } = bench;
@@ -143,7 +143,7 @@ describe('delete range', () => {
 
 describe('entries', () => {
   it('must come in order, and interrupted ones must be resumed', () => {
-    const bench = new Bench();
+    const bench = new Bench(0);
     const times = { clusterTimeMs: 1, wallTimeMs: 1 };
     expect(() => bench.machine.applyEntry({ index: 2, term: 1, times, commands: [] })).toThrow(/after 0/);
     const waiting = { index: 1, term: 1, times, commands: [command(deleteRange('', undefined), 1)] };

@@ -16,6 +16,7 @@ describe('pages', () => {
     const bench = new Bench();
     bench.runAll(numbered(1_000).map((key) => put(key, 'value')));
     bench.write();
+    bench.restart();
     const fetchRange = vi.spyOn(bench.store, 'fetchRange');
     const fetchMany = vi.spyOn(bench.store, 'fetchMany');
     const getSync = vi.spyOn(bench.store, 'getSync');
@@ -23,7 +24,6 @@ describe('pages', () => {
       [...fetchMany.mock.calls.splice(0).flatMap(([keys]) => keys), ...getSync.mock.calls.splice(0).flat()].filter(
         (key) => key.startsWith('V/'),
       ).length;
-    // The etcd API requests one more record than its caller.
     expect(bench.range({ limit: 501 }).more).toBe(true);
     expect([fetchRange.mock.calls.length, valuesRead()]).toEqual([1, 502]);
     expect(bench.range({ limit: 600 }).more).toBe(true);

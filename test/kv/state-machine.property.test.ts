@@ -17,7 +17,7 @@ import { openMachine } from './helpers.js';
 import { KvModel, type ModelRange } from './model.js';
 
 /** Cache sizes that fit no key, a few keys, and all keys. */
-const cacheBytesOf = fc.constantFrom(0, 1_000, 1_000_000);
+const cacheBytesOf = fc.constantFrom(0, 400, 1_000, 1_000_000);
 const slowDatabasesOf = fc.constantFrom<SlowDatabases>('none', 'none', 'main', 'history', 'both');
 
 class World {

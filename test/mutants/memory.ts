@@ -22,7 +22,7 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C2',
     name: 'cached metadata of a key survives a write',
-    edits: [{ file: layers, find: '    this.keyCache.set(version.key, version);\n', replace: '' }],
+    edits: [{ file: layers, find: ' || this.keyCache.has(version.key)', replace: '' }],
   },
   {
     id: 'C3',
@@ -30,8 +30,8 @@ export const memoryMutants: readonly Mutant[] = [
     edits: [
       {
         file: layers,
-        find: 'this.latestMetaInMemory(key) ?? this.latestMetaInStore(key)',
-        replace: 'this.latestMetaInStore(key)',
+        find: 'this.latestMetaInMemory(key) ?? this.latestMetaInStore(',
+        replace: 'this.latestMetaInStore(',
       },
     ],
   },
@@ -85,7 +85,7 @@ export const memoryMutants: readonly Mutant[] = [
   {
     id: 'C7b',
     name: 'a fetched value is cached although its key was written during the fetch',
-    edits: [{ file: layers, find: 'head?.modRevision === modRevision', replace: 'head !== undefined' }],
+    edits: [{ file: layers, find: 'head.modRevision === modRevision && ', replace: '' }],
     test: { file: heavyReads, name: 'are not cached if their key was written during the read' },
   },
   {

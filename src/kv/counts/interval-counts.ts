@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.js';
 import { partitionPoint } from '../../base/collections.js';
+import type { KeySpan } from '../commands.js';
 
 /** Sorts after every key, because no byte has this value. It ends an interval that has no upper bound. */
 export const afterAllKeys = '\u0100';
@@ -11,6 +12,14 @@ export interface KeyInterval {
   readonly start: ByteString;
   /** Exclusive. */
   readonly end: ByteString;
+}
+
+export function toKeyInterval({ start, end = afterAllKeys }: KeySpan): KeyInterval {
+  return { start, end };
+}
+
+export function toKeySpan({ start, end }: KeyInterval): KeySpan {
+  return { start, end: end === afterAllKeys ? undefined : end };
 }
 
 interface CountedInterval extends KeyInterval {

@@ -1,5 +1,5 @@
-// The most recent creations and deletions of keys. They turn the current count of a range into its count at a
-// recent revision.
+// The most recent creations and deletions of keys. They turn the current keys of a range, or their count, into those
+// at a recent revision.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { Revision } from '../commands.js';
@@ -41,6 +41,19 @@ export class KeyJournal {
       if (key >= start && key < end) growth += Math.sign(signedRevision);
     }
     return growth;
+  }
+
+  /** The keys of the span that were deleted after `revision`, each once; `undefined` if that revision is too old. */
+  findDeletedKeys(revision: Revision, { start, end }: KeyInterval): ByteString[] | undefined {
+    if (revision < this.completeAfterRevision) return undefined;
+    const deleted = new Set<ByteString>();
+    for (let at = this.keys.length - 1; at >= 0; at--) {
+      const signedRevision = this.signedRevisions[at] as number;
+      if (Math.abs(signedRevision) <= revision) break;
+      const key = this.keys[at] as ByteString;
+      if (signedRevision < 0 && key >= start && key < end) deleted.add(key);
+    }
+    return [...deleted];
   }
 
   /** Frees a quarter of the capacity at once, so that the arrays are rarely moved. */

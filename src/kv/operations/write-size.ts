@@ -2,6 +2,7 @@
 // is proposed, so it may be out of date when the write is applied.
 
 import { kvLimits, type ClientOperation, type CompareNumber, type KeySpan, type TransactionStep } from '../commands.js';
+import { toKeyInterval } from '../counts/interval-counts.js';
 import type { KeyWithLatestMeta, Memtables } from '../memtables.js';
 import { catchKvorumError } from '../records/failure.js';
 import type { OrderedStore } from '../store.js';
@@ -51,7 +52,7 @@ function append(ranges: TouchedRange[] | undefined, range: TouchedRange): Touche
 
 /**
  * Calls `done` with the number of keys, or with the range's limit if one read of the store does not find them all. It may do so before
- * it returns. A small prefix enters the prefix cache, so applying the write does not read it again.
+ * it returns. The keys enter the key index, so applying the write does not read them again.
  */
 export function measureRange(
   memtables: Memtables,
@@ -59,19 +60,20 @@ export function measureRange(
   { span, keysMax, compare }: TouchedRange,
   done: (keyCount: number) => void,
 ): void {
-  const cachedCount = memtables.countCachedKeys(span);
-  if (cachedCount !== undefined) return done(Math.min(cachedCount, keysMax));
+  const interval = toKeyInterval(span);
+  const indexed = compare === undefined ? memtables.keyIndex.countedPart(interval) : undefined;
+  if (indexed?.end === interval.end && indexed.count <= measuredKeysMax) return done(Math.min(indexed.count, keysMax));
   const limit = Math.min(keysMax, compare === undefined ? measuredKeysMax : shortCompareKeysMax);
   const prefetch = new RangePrefetch(memtables, span, { keysMax: limit });
   const fails = ({ latestMeta }: KeyWithLatestMeta): boolean =>
     compare !== undefined && !numberCompareHolds(compare, latestMeta);
   const finish = (hasFailed: boolean): void => {
     prefetch.close();
-    const isComplete = !hasFailed && !prefetch.isTooLarge && prefetch.nextFetch() === undefined;
+    const isComplete = !hasFailed && !prefetch.isTooLarge && prefetch.isDone();
     done(isComplete || prefetch.foundKeys.some(fails) ? prefetch.foundKeys.length : keysMax);
   };
-  // There is only one fetch, because writes between two of them could give the prefix cache a list that was never true.
-  const range = prefetch.nextFetch();
+  let range = prefetch.nextFetch();
+  while (range === 'nextTick') range = prefetch.nextFetch();
   if (range === undefined) return finish(false);
   // Applying the write meets the same error, and stops the node.
   store.fetchRange(range, (error, records) =>

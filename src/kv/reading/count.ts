@@ -1,12 +1,12 @@
-// Counts the keys of a range at one revision. It adds up the intervals of the count cache, scans only the parts
-// that they do not cover, and caches what it scans. A recent revision uses the current counts, less the changes
-// since then, and a scan for them reads keys only. An older revision has counts of its own.
+// Counts the keys of a range at one revision. It adds up the intervals of the count cache and the pages of the key
+// index, scans only the parts that they do not cover, and caches what it scans. A recent revision uses the current
+// counts, less the changes since then, and a scan for them reads keys only. An older revision has counts of its own.
 
 import type { ByteString } from '../../base/bytes.js';
 import type { DoneCallback } from '../../base/env.js';
-import type { KeySpan, Revision } from '../commands.js';
+import type { Revision } from '../commands.js';
 import type { CountCache } from '../counts/count-cache.js';
-import { afterAllKeys, type KeyInterval } from '../counts/interval-counts.js';
+import { toKeyInterval, toKeySpan, type KeyInterval } from '../counts/interval-counts.js';
 import { compareKeys } from '../memtable.js';
 import { liveRange, withoutPrefix } from '../records/schema.js';
 import { totalRecordBytes, type StoreRecord } from '../store.js';
@@ -76,7 +76,7 @@ class KeyCounter {
     this.done = done;
     this.keysPerSliceMax = intervalsPerSlice * this.cache.keysPerIntervalMin;
     this.countMax = query.countMax ?? Infinity;
-    this.uncountedSpan = { start: query.start, end: query.end ?? afterAllKeys };
+    this.uncountedSpan = toKeyInterval(query);
   }
 
   /** Counts a span of one key, which needs only a point read. */
@@ -91,7 +91,11 @@ class KeyCounter {
     this.throttle((aborted) => (aborted === undefined ? this.countRest() : this.done(aborted)), 0);
   }
 
-  /** Adds the cached intervals with which the rest begins, then scans one slice. */
+  private isComplete(): boolean {
+    return this.uncountedSpan.start >= this.uncountedSpan.end || this.count > this.countMax;
+  }
+
+  /** Adds the cached intervals with which the rest begins, and then the indexed pages or one scanned slice. */
   private countRest(): void {
     const { source, cache, revision } = this;
     const rejection = findRevisionError(revision, source.newestRevision(), source.compactedRevision());
@@ -101,14 +105,23 @@ class KeyCounter {
     const counted = counts.countedPart(this.uncountedSpan);
     if (isRecent) this.countSpanFromCurrentCount(counted, counted.count);
     else this.countSpan(counted, counted.count);
-    if (this.uncountedSpan.start >= this.uncountedSpan.end || this.count > this.countMax) return this.done(undefined);
+    if (this.isComplete()) return this.done(undefined);
     const part = counts.partToScan(this.uncountedSpan);
     const countInPage = cache.countInLastPage(revision, part);
     if (countInPage !== undefined) {
       this.countSpan(part, countInPage);
       this.countRestLater();
-    } else if (isRecent) this.countCurrentSlice(part);
-    else this.countPastSlice(part);
+    } else if (!isRecent) this.countPastSlice(part);
+    else if (!this.countIndexedPart()) this.countCurrentSlice(part);
+    else if (this.isComplete()) this.done(undefined);
+    else this.countRestLater();
+  }
+
+  /** Returns whether the key index has the start of the rest. */
+  private countIndexedPart(): boolean {
+    const indexed = this.source.memtables.keyIndex.countedPart(this.uncountedSpan);
+    this.countSpanFromCurrentCount(indexed, indexed.count);
+    return indexed.end !== indexed.start;
   }
 
   private countCurrentSlice(part: KeyInterval): void {
@@ -128,6 +141,7 @@ class KeyCounter {
       if (error === undefined) this.countRestLater();
       else this.done(error);
     });
+    memtables.readAhead.onMiss({ start, end });
   }
 
   /** The first keys of `part` after the last write. `stored` are its first live-key (`L/`) records. */
@@ -186,8 +200,4 @@ class KeyCounter {
     this.count += count;
     this.uncountedSpan = { start: part.end, end: this.uncountedSpan.end };
   }
-}
-
-function toKeySpan({ start, end }: KeyInterval): KeySpan {
-  return { start, end: end === afterAllKeys ? undefined : end };
 }

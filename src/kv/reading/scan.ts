@@ -1,5 +1,5 @@
-// Scans a key range at one revision. Each slice is fetched from the store, merged with the memtables and
-// resolved to the versions of that revision. Concurrent writes have higher revisions and are skipped by
+// Scans a key range at one revision. Each slice comes from the key index, or from the store merged with the memtables,
+// and is resolved to the versions of that revision. Concurrent writes have higher revisions and are skipped by
 // following each key's history; the size of each version is known before it is read.
 //
 // A scan holds at most one slice in memory, pins a memtable only for the merge that needs it, and continues
@@ -8,10 +8,9 @@
 import type { ByteString } from '../../base/bytes.js';
 import type { DoneCallback } from '../../base/env.js';
 import { KvorumError } from '../../base/errors.js';
-import type { LiveRecord } from '../range-cache.js';
 import type { KeySpan, Revision } from '../commands.js';
-import type { KeyWithLatestMeta, Memtables } from '../memtables.js';
-import { catchKvorumError } from '../records/failure.js';
+import { readAheadKeys } from '../key-index/read-ahead.js';
+import { spanAfterSlice, type KeyWithLatestMeta, type Memtables, type MergeResult } from '../memtables.js';
 import type { SkipLink } from '../records/skip-list.js';
 import { liveRange, tombstoneRange, versionKey, type LatestKeyMeta, type Version } from '../records/schema.js';
 import type { OrderedStore, StoreRecord } from '../store.js';
@@ -127,11 +126,7 @@ class Scan {
     this.visit = visit;
     this.done = done;
     this.isOneKeyRead = isOneKey(plan.span);
-    const { span, reverse, revision } = plan;
-    const maySkip = !reverse && !this.isOneKeyRead;
-    this.remainingSpan = maySkip
-      ? { start: source.memtables.deletedSpans.skip(span.start, revision), end: span.end }
-      : span;
+    this.remainingSpan = plan.span;
     this.sliceKeys = Math.min(plan.visitsExpected ?? Infinity, plan.sliceKeysMax);
   }
 
@@ -143,6 +138,7 @@ class Scan {
       return;
     }
     if (this.isOneKeyRead) this.pause(() => this.readSingleKey());
+    else if (this.takeIndexedSlice()) this.pause(() => this.resolveBatch());
     else this.fetchSlice();
   }
 
@@ -166,6 +162,13 @@ class Scan {
     this.resolveBatch();
   }
 
+  private takeIndexedSlice(): boolean {
+    const { reverse, revision } = this.plan;
+    const slice = this.source.memtables.sliceFromIndex(this.remainingSpan, this.sliceKeys, reverse, revision);
+    if (slice !== undefined) this.beginSlice(slice);
+    return slice !== undefined;
+  }
+
   private fetchSlice(): void {
     const { store, memtables } = this.source;
     const { reverse, revision } = this.plan;
@@ -177,50 +180,30 @@ class Scan {
     // needed. Skip them, because they are numerous where keys churn, as under a lock.
     const isWritten = revision + 1 < (memtables.oldestUnflushedRevision ?? Infinity);
     const tombstonesToo = isWritten && this.source.newestRevision() > revision;
-    const merged = (error: Error | undefined, live: readonly LiveRecord[], deleted: readonly StoreRecord[]): void => {
+    const merged = (error: Error | undefined, live: readonly StoreRecord[], deleted: readonly StoreRecord[]): void => {
       this.catchStoreErrors(() => {
-        if (error === undefined) this.merge(live, deleted);
+        if (error === undefined)
+          this.beginSlice(memtables.merge(this.remainingSpan, this.sliceKeys, reverse, live, deleted));
       });
       memtables.releasePin(hold);
       if (this.isFinished) return;
       if (error !== undefined) this.finish(error);
       else this.resume(() => this.resolveBatch());
     };
-    this.fetchLiveRecords((error, live) => {
+    store.fetchRange(liveRange(start, end, this.sliceKeys, reverse), (error, live) => {
       if (error !== undefined || !tombstonesToo) return merged(error, live, []);
       const range = tombstoneRange(start, end, this.sliceKeys, reverse);
       store.fetchRange(range, (failure, deleted) => merged(failure, live, deleted));
     });
+    if (!reverse && this.sliceKeys < readAheadKeys / 2) memtables.readAhead.onMiss({ start, end });
   }
 
-  /** A head from the cache may be newer than the fetch. The memtables then have the key, and override it. */
-  private fetchLiveRecords(done: (error: Error | undefined, live: readonly LiveRecord[]) => void): void {
-    const { store, memtables } = this.source;
-    const range = liveRange(this.remainingSpan.start, this.remainingSpan.end, this.sliceKeys, this.plan.reverse);
-    const fetchRecords = (): void => store.fetchRange(range, done);
-    if (!memtables.rangeCache.shouldFetchKeysOnly(this.sliceKeys)) return fetchRecords();
-    store.fetchRange({ ...range, keysOnly: true }, (error, keys) => {
-      let live: LiveRecord[] | undefined;
-      const failure = error ?? catchKvorumError(() => (live = memtables.rangeCache.addHeads(keys)));
-      if (failure === undefined && live === undefined) fetchRecords();
-      else done(failure, live ?? []);
-    });
-  }
-
-  private merge(live: readonly LiveRecord[], tombstones: readonly StoreRecord[]): void {
+  private beginSlice(slice: MergeResult): void {
     const { sliceKeysMax, reverse } = this.plan;
-    const { remainingSpan, sliceKeys } = this;
-    const { memtables } = this.source;
-    this.sliceKeys = Math.min(sliceGrowthFactor * sliceKeys, sliceKeysMax);
-    const { coveredSpan, candidates } = memtables.merge(remainingSpan, sliceKeys, reverse, live, tombstones);
-    if (live[0]?.head === undefined) memtables.rangeCache.onSliceFetched(candidates);
-    if (!reverse) memtables.deletedSpans.onSliceMerged(remainingSpan.start, candidates, this.source.newestRevision());
-    this.candidates = reverse ? candidates.reverse() : candidates;
+    this.sliceKeys = Math.min(sliceGrowthFactor * this.sliceKeys, sliceKeysMax);
+    this.candidates = reverse ? slice.candidates.reverse() : slice.candidates;
     this.position = 0;
-    if (reverse) this.remainingSpan = { start: remainingSpan.start, end: coveredSpan.start };
-    else
-      this.remainingSpan =
-        coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: remainingSpan.end };
+    this.remainingSpan = spanAfterSlice(this.remainingSpan, slice, reverse);
   }
 
   private resolveBatch(): void {
@@ -393,7 +376,7 @@ class Scan {
     if (to < batch.length) return this.readAndDeliverFrom(batch, to);
     const isDone = this.position >= this.candidates.length;
     if (isDone && isEmpty(this.remainingSpan)) return this.finish(undefined);
-    this.pause(() => (isDone ? this.fetchSlice() : this.resolveBatch()));
+    this.pause(() => (isDone && !this.takeIndexedSlice() ? this.fetchSlice() : this.resolveBatch()));
   }
 
   private pause(next: () => void, bytes = 0): void {

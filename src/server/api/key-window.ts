@@ -26,7 +26,7 @@ export interface SizedWrite {
 const negligibleKeysMax = 32;
 /** The measurements share the thread pool with the log's syncs. */
 const measurementsMax = 2;
-/** Measurements further ahead would be out of date, and evicted from the prefix cache, before they are used. */
+/** Measurements further ahead would be out of date before they are used. */
 const measuredWritesMax = 256;
 
 export class KeyWindow {

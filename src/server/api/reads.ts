@@ -9,7 +9,7 @@ import { KvorumError } from '../../base/errors.js';
 import { ScheduledCall } from '../../base/scheduled-call.js';
 import { TurnQueue } from '../../base/scheduling/turn-queue.js';
 import type { KeyRecord, Revision } from '../../kv/commands.js';
-import type { HeavyRead, SlowRead, StateMachine } from '../../kv/state-machine.js';
+import type { HeavyRead, SlowRead, StateMachine, Throttle } from '../../kv/state-machine.js';
 import type { ConfirmedRead } from '../../raft/io.js';
 import type { LogIndex } from '../../raft/types.js';
 import type { GetRequest, ReadFrame, ReadTransactionRequest, RevisionAtRequest } from '../../wire/clients/requests.js';
@@ -27,6 +27,7 @@ import {
 import { ReadIndexRounds, type ReadIndexRoundsOptions, type RoundMember } from './read-index-rounds.js';
 import type { ScanRequest } from './scans.js';
 import { SharedScans } from './shared-scans.js';
+import { ShortPages, type PageRequest } from './short-pages.js';
 import type { SlowRequests } from './slow-requests.js';
 import { TransactionResponses } from './transaction-responses.js';
 
@@ -68,6 +69,8 @@ const clockSkewMsMax = 10_000;
 /** Size limits for values read inline, per value and per tick. Anything more becomes a heavy read. */
 const smallValueBytes = 16_384;
 const inlineBytesPerTickMax = 1_048_576;
+/** With a longer backlog, short pages become heavy reads too, so that the gets among them need not wait. */
+const inlinePageBacklogMax = 128;
 
 /**
  * The limit on reads that wait for a revision that this node has not reached. It keeps such reads from using
@@ -103,6 +106,7 @@ export class Reads {
   private readonly backlog = new TurnQueue<PendingRead>();
   private readonly heavyReads: HeavyReads;
   private readonly scans: SharedScans;
+  private readonly shortPages: ShortPages;
   private readonly diskGets: DiskGets<DiskGet>;
   readonly transactionResponses: TransactionResponses;
   /** What remains of `inlineBytesPerTickMax` in this tick. */
@@ -124,6 +128,7 @@ export class Reads {
     });
     this.heavyReads = new HeavyReads(options);
     this.scans = new SharedScans(options.stateMachine);
+    this.shortPages = new ShortPages(options.stateMachine, () => options.scheduleFlush());
     this.diskGets = new DiskGets({
       stateMachine: options.stateMachine,
       lookupFor:
@@ -199,6 +204,7 @@ export class Reads {
   /** Starts one ReadIndex round for all reads of this tick that need one. */
   flush(): void {
     this.tickBudgetBytes = inlineBytesPerTickMax;
+    this.shortPages.onTickEnded();
     this.heavyReads.retryQueued();
     if (this.isHalted) return;
     this.rounds.flush();
@@ -364,6 +370,8 @@ export class Reads {
         this.executeTableQuery(read, (_state, principal) => access.query(frame, principal));
         return;
       case 'range':
+        this.executeRange(read, frame);
+        return;
       case 'count':
       case 'history':
       case 'changes':
@@ -488,15 +496,43 @@ export class Reads {
     }
   }
 
+  private executeRange(read: PendingRead, frame: PageRequest): void {
+    const { shortPages } = this;
+    if (shortPages.hasBudget && this.backlog.size <= inlinePageBacklogMax && read.caller.writableBytes > 0) {
+      const page = shortPages.read(frame);
+      if (page === undefined) this.executeScan(read, frame);
+      else this.finish(read, page.response);
+      return;
+    }
+    this.addHeavyRead(read, frame, (throttle, done) =>
+      throttle((error) => {
+        if (error !== undefined || this.isHalted) return done(error);
+        const page = shortPages.read(frame);
+        if (page === undefined) this.scans.run(frame, throttle, done);
+        // The page is charged afterwards, because its size is not known in advance.
+        else throttle((aborted) => done(aborted, page.response), page.costBytes);
+      }, 0),
+    );
+  }
+
   private executeScan(read: PendingRead, frame: ScanRequest): void {
+    this.addHeavyRead(read, frame, (throttle, done) => this.scans.run(frame, throttle, done));
+  }
+
+  private addHeavyRead(
+    read: PendingRead,
+    frame: ScanRequest,
+    run: (throttle: Throttle, done: (error: Error | undefined, response?: ResponseFrame) => void) => void,
+  ): void {
     this.heavyReads.add({
       caller: read.caller,
       requestId: frame.requestId,
       deadlineMs: read.deadlineMs,
       call: frame.scanLimits?.call,
       begin: (throttle, ended) =>
-        this.scans.run(frame, throttle, (error, response) => {
-          if (!this.isHalted) this.finish(read, error === undefined ? response : errorResponseFor(frame, error));
+        run(throttle, (error, response) => {
+          if (!this.isHalted)
+            this.finish(read, error === undefined ? (response as ResponseFrame) : errorResponseFor(frame, error));
           ended();
         }),
       reject: (error) => this.finish(read, errorResponseFor(frame, error)),

@@ -2,7 +2,7 @@
 // responses. Each runs as a heavy read.
 
 import { assertNever } from '../../base/assert.js';
-import type { Throttle, StateMachine } from '../../kv/state-machine.js';
+import type { CreationOrder, Throttle, StateMachine } from '../../kv/state-machine.js';
 import type { ChangesResponse, CountResponse, RangeResponse } from '../../wire/clients/responses.js';
 import type { ChangesRequest, CountRequest, KeyHistoryRequest, RangeRequest } from '../../wire/clients/requests.js';
 import { wireLimits } from '../../wire/limits.js';
@@ -10,7 +10,11 @@ import { wireLimits } from '../../wire/limits.js';
 /** Limits that the gateway can put on a scan of its own node. The wire protocol does not carry them. */
 export interface ScanLimits {
   /** Replaces the usual size of a range's page. */
-  readonly pageBytesMax?: number;
+  readonly pageBytesMax?: number | undefined;
+  /** A range's page gets a `count` if that needs no scan. */
+  readonly wantsCount?: boolean | undefined;
+  /** If this needs no scan, a range returns only the first key in this order, and a `count`. Otherwise it is ignored. */
+  readonly firstByCreation?: CreationOrder | undefined;
   /** See `CountQuery.countMax`. */
   readonly countMax?: number;
   /** The read waits for its turn as long as this call does, instead of only for its own timeout. */
@@ -22,6 +26,8 @@ export interface ScanLimits {
 export type ScanRequest = (RangeRequest | CountRequest | KeyHistoryRequest | ChangesRequest) & {
   readonly scanLimits?: ScanLimits;
 };
+/** A page with the number of keys in its whole range. The wire protocol does not carry that number. */
+export type CountedPage = RangeResponse & { readonly count?: number | undefined };
 export type ScanResponse = RangeResponse | CountResponse | ChangesResponse;
 
 /** `done` is never called before this returns. */

@@ -9,6 +9,15 @@ type ScanCallback = (error: Error | undefined, response: ScanResponse) => void;
 /** A smaller range is over before another could join it. */
 const sharedLimitMin = 128;
 
+/** Ranges with the same name have the same page. Returns `undefined` for a read that is not worth sharing. */
+export function nameOfSharedRange(stateMachine: StateMachine, frame: ScanRequest): string | undefined {
+  if (frame.kind !== 'range' || frame.limit < sharedLimitMin) return undefined;
+  const { start, end, limit, reverse, keysOnly, scanLimits } = frame;
+  // A read of the present must not join a scan that began before the latest write.
+  const revision = frame.revision === 0 ? `latest ${stateMachine.revision}` : frame.revision;
+  return JSON.stringify([start, end, revision, limit, reverse, keysOnly, scanLimits?.pageBytesMax]);
+}
+
 export class SharedScans {
   private readonly stateMachine: StateMachine;
   /** The reads that wait for each running scan. The limit on running reads bounds both. */
@@ -21,11 +30,8 @@ export class SharedScans {
   /** Like `runScan`. */
   run(frame: ScanRequest, throttle: Throttle, done: ScanCallback): void {
     const { stateMachine, waitersByScan } = this;
-    if (frame.kind !== 'range' || frame.limit < sharedLimitMin) return runScan(stateMachine, frame, throttle, done);
-    const { start, end, limit, reverse, keysOnly, scanLimits } = frame;
-    // A read of the present must not join a scan that began before the latest write.
-    const revision = frame.revision === 0 ? `latest ${stateMachine.revision}` : frame.revision;
-    const name = JSON.stringify([start, end, revision, limit, reverse, keysOnly, scanLimits?.pageBytesMax]);
+    const name = nameOfSharedRange(stateMachine, frame);
+    if (name === undefined) return runScan(stateMachine, frame, throttle, done);
     const running = waitersByScan.get(name);
     if (running !== undefined) return void running.push(this.createWaiter(frame, throttle, done));
     const waiters: ScanCallback[] = [];

@@ -115,6 +115,8 @@ function withSlowApplies(random: Prng, plan: Plan, ttlMs: number): Plan {
   const faults = plan.machines.map((_, node): Fault => ({ kind: 'slowApply', node, ...slowness }));
   return {
     ...plan,
+    // The key index would spare the nodes those reads.
+    knobs: { ...plan.knobs, cacheBytesMax: 1 },
     leaseholders: (plan.leaseholders ?? []).map((holder) => ({ ...holder, deletesRanges: true })),
     faults: [...plan.faults, ...faults].sort((a, b) => a.atMs - b.atMs),
   };

@@ -153,6 +153,7 @@ const knobsFields: FieldValidators<Knobs> = {
   entryCacheBytesMax: validatePositive,
   groupBytesMax: validatePositive,
   groupIntervalMs: validatePositive,
+  cacheBytesMax: optionalValidator(validatePositive),
   sliceMs: validatePositive,
   heartbeatIntervalMs: optionalValidator(validatePositive),
   electionTimeoutMsMin: optionalValidator(validatePositive),

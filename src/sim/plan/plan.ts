@@ -21,6 +21,8 @@ export interface Knobs {
   readonly entryCacheBytesMax: number;
   readonly groupBytesMax: number;
   readonly groupIntervalMs: number;
+  /** Default: `groupBytesMax`, so that runs with small flushes also miss, split and evict in the caches. */
+  readonly cacheBytesMax?: number;
   readonly sliceMs: number;
   /** Each timing setting has its production default when absent. */
   readonly heartbeatIntervalMs?: number;

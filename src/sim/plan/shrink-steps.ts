@@ -116,6 +116,7 @@ const optionalKnobs = [
   'snapshotLogEntriesMax',
   'snapshotLogBytesMax',
   'snapshotChunkBytes',
+  'cacheBytesMax',
   'leaderLease',
   'certificates',
 ] as const satisfies readonly (keyof Knobs)[];

@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { anonymousPrincipal } from '../../../src/server/api/caller.js';
 import { ReadTurns } from '../../../src/server/api/read-turns.js';
+import { ShortPages } from '../../../src/server/api/short-pages.js';
 import { testCluster, type TestCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { followerOf } from '../backends.js';
 import { bytes, EtcdNode, pairs, statusOf } from './harness.js';
@@ -26,6 +27,7 @@ const joinQueue = (key: string, options = {}) =>
 test("an applied transaction waits for its turn to read until its client's deadline", async () => {
   const { clock, timers } = node.backend.env;
   await node.put('lock/holder', 'first');
+  vi.spyOn(ShortPages.prototype, 'hasBudget', 'get').mockReturnValue(false);
   const noTurn = vi.spyOn(ReadTurns.prototype, 'peek').mockReturnValue(undefined);
   timers.set(20_000, () => noTurn.mockRestore());
   const impatient = statusOf(joinQueue('lock/impatient', { deadlineMs: clock.nowMs() + 10_000 }));
@@ -36,6 +38,7 @@ test("an applied transaction waits for its turn to read until its client's deadl
 
 test('the read of a cancelled call leaves the queue', async () => {
   await node.put('lock/holder');
+  vi.spyOn(ShortPages.prototype, 'hasBudget', 'get').mockReturnValue(false);
   vi.spyOn(ReadTurns.prototype, 'peek').mockReturnValue(undefined);
   const serve = vi.spyOn(node.server, 'serveUnary');
   node.backend.env.timers.set(1_000, () => serve.mock.lastCall?.[2].cancel());

@@ -91,10 +91,11 @@ describe('Range', () => {
   });
 
   test('the header, the keys and the count are of the revision that was read', async () => {
-    await node.put('h/a');
+    // The value is too large for a page that comes with its count.
+    await node.put('h/a', 'v'.repeat(200_000));
     const revision = await node.put('h/b');
     beforeQuery(
-      ({ kind }) => kind === 'range',
+      ({ kind }) => kind === 'count',
       () => node.put('h/0', 'new', { prev_kv: true }),
     );
     expect(await range({ ...under('h'), limit: 1 })).toMatchObject({
@@ -102,12 +103,29 @@ describe('Range', () => {
       kvs: [{ key: 'h/a' }],
       count: 2,
     });
+    expect((await range({ ...under('h'), count_only: true })).count).toBe(3);
+  });
+
+  test.each([
+    ['a short page', { limit: 2 }, ['one/a', 'one/b']],
+    ['the oldest key', { limit: 1, sort_target: 'CREATE' }, ['one/b']],
+    ['the newest key', { limit: 1, sort_target: 'CREATE', sort_order: 'DESCEND' }, ['one/a']],
+  ] as const)('%s takes one query with its count', async (_name, options, keys) => {
+    for (const key of ['one/b', 'one/c', 'one/a']) await node.put(key);
+    using query = vi.spyOn(node.backend, 'query');
+    const { kvs, more, count } = await range({ ...under('one'), ...options });
+    expect([pairs(kvs), more, count]).toEqual([keys.map((key) => `${key}=v`), true, 3]);
+    expect(query).toHaveBeenCalledOnce();
   });
 
   test('a read of the present begins again if compaction overtakes it', async () => {
     await node.put('o/a');
     beforeQuery(({ kind }) => kind === 'range', compactAll);
-    expect(await keysOf(under('o'))).toBe('a');
+    expect(await keysOf({ ...under('o'), sort_target: 'MOD' })).toBe('a');
+    await node.put('o/0', 'v'.repeat(200_000));
+    vi.restoreAllMocks();
+    beforeQuery(({ kind }) => kind === 'count', compactAll);
+    expect(await range({ ...under('o'), limit: 1 })).toMatchObject({ kvs: [{ key: 'o/0' }], count: 2 });
   });
 
   test('a serializable read sees every write that this node has acknowledged', async () => {

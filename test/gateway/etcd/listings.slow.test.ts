@@ -2,7 +2,7 @@
 
 import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { KeyCache } from '../../../src/kv/key-cache.js';
+import { StateMachine } from '../../../src/kv/state-machine.js';
 import { testCluster } from '../../../src/testing/cluster/test-cluster.js';
 import { iterations } from '../../iterations.js';
 import { bytes, EtcdNode, statusOf, text, type Received } from './harness.js';
@@ -16,10 +16,10 @@ const flushMs = 3_000;
 
 const bound = fc.oneof(fc.constant(0), fc.constant(0), fc.nat(6));
 const anyOptions = fc.record({
-  limit: fc.constantFrom(0, 1, 50),
+  limit: fc.constantFrom(0, 1, 1, 50),
   keys_only: fc.constantFrom(false, false, true),
   sort_order: fc.constantFrom('ASCEND', 'DESCEND'),
-  sort_target: fc.constantFrom('KEY', 'KEY', 'VALUE', 'MOD'),
+  sort_target: fc.constantFrom('KEY', 'KEY', 'VALUE', 'MOD', 'CREATE', 'CREATE'),
   min_mod_revision: bound,
   max_create_revision: bound,
 });
@@ -28,7 +28,7 @@ type Options = typeof anyOptions extends fc.Arbitrary<infer Value> ? Value : nev
 
 function select(all: readonly KeyValue[], request: Options): KeyValue[] {
   const sortKey = (kv: KeyValue): string | number =>
-    request.sort_target === 'KEY' ? kv.key : request.sort_target === 'MOD' ? kv.mod_revision : text(kv.value);
+    ({ KEY: kv.key, MOD: kv.mod_revision, CREATE: kv.create_revision, VALUE: text(kv.value) })[request.sort_target];
   const sign = request.sort_order === 'DESCEND' ? -1 : 1;
   return all
     .filter((kv) => kv.mod_revision >= request.min_mod_revision)
@@ -70,17 +70,17 @@ test('a listing holds what gets return, at any revision and only with the right 
     states.push({ revision, all: [] });
     if (stride !== 11) await cluster.advance(flushMs);
   }
-  const peek = vi.spyOn(KeyCache.prototype, 'peek');
+  const readShortPage = vi.spyOn(StateMachine.prototype, 'readShortPage');
   const listings: { state: (typeof states)[number]; options: Options; found: Received<'KV.Range'>; end: string }[] = [];
   for (const [options, at, isHalf] of await fc.sample(fc.tuple(anyOptions, fc.nat(3), fc.boolean()), {
     numRuns: iterations(2_000, 60),
   })) {
     const state = states[at] as (typeof states)[number];
     const end = isHalf ? 'app/45' : appRange.range_end;
-    const request = { ...options, key: appRange.key, range_end: end, revision: state.revision };
+    const request = { ...options, key: appRange.key, range_end: end, revision: at === 3 ? 0 : state.revision };
     listings.push({ state, options, end, found: await node.call('KV.Range', request, isHalf ? half : root) });
   }
-  expect(peek.mock.results.some(({ value }) => value !== undefined)).toBe(true);
+  expect(readShortPage.mock.results.some(({ value }) => value !== undefined)).toBe(true);
   expect(await statusOf(node.call('KV.Range', appRange, half))).toBe('7 etcdserver: permission denied');
   // The gets come last, because they fill the cache too.
   for (const { revision, all } of states) {

@@ -1,8 +1,9 @@
 // What other clients see while one of them deletes large ranges.
 
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { KvorumClient } from '../../../src/client/index.js';
 import { kvLimits } from '../../../src/kv/commands.js';
+import { KeyIndex } from '../../../src/kv/key-index/key-index.js';
 import { Proposals } from '../../../src/server/api/proposals.js';
 import { testCluster, type TestCluster } from '../../../src/testing/index.js';
 import { accessWorld, readWrite } from '../../access/world.js';
@@ -12,7 +13,13 @@ import { HttpCaller } from '../../gateway/http/caller.js';
 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 
+/** Every range misses the key index, and the store takes this long for it. */
 function slowDownRanges(cluster: TestCluster, ms: number): void {
+  const spies = [
+    vi.spyOn(KeyIndex.prototype, 'slice').mockReturnValue(undefined),
+    vi.spyOn(KeyIndex.prototype, 'countedPart').mockImplementation(({ start }) => ({ start, end: start, count: 0 })),
+  ];
+  onTestFinished(() => spies.forEach((spy) => spy.mockRestore()));
   for (const { stores } of cluster.machines) stores.rangeReadMs = ms;
 }
 

@@ -11,7 +11,7 @@ import type { Message, MessageInit } from '../proto/schema.js';
 import { ChunkedResponse } from '../service.js';
 import { BestRecords } from './best-records.js';
 import { encodedRecordBytes, recordMemoryBytes, toKeyValue, parseSpan } from './keys.js';
-import { spanAfter, ReadView } from './view.js';
+import { spanAfter, ReadView, type Page, type ScanOptions } from './view.js';
 
 export type RangeRequest = Message<'RangeRequest'>;
 export type RangeResponse = MessageInit<'RangeResponse'>;
@@ -48,7 +48,29 @@ export function selectReadView(request: Pick<RangeRequest, 'revision'>, latest: 
   return new ReadView(latest.context, latest.call, request.revision);
 }
 
-export async function readRange(view: ReadView, request: RangeRequest, bytesMax = Infinity): Promise<RangeResult> {
+/** How the first page of a range is read. `undefined` if no page can be expected to be the whole response. */
+export function planFirstPage(request: RangeRequest): ScanOptions | undefined {
+  const { sort_target: target, keys_only: keysOnly, min_mod_revision, max_mod_revision } = request;
+  const isDescending = request.sort_order === 'DESCEND';
+  if (request.count_only) return undefined;
+  if (target === 'KEY' && !hasFilters(request))
+    return { reverse: isDescending, keysOnly, limit: effectiveLimit(request), wantsCount: true };
+  if (target !== 'CREATE' || request.limit !== 1 || min_mod_revision !== 0 || max_mod_revision !== 0) return undefined;
+  const firstByCreation = {
+    isNewestFirst: isDescending,
+    createRevisionMin: request.min_create_revision,
+    createRevisionMax: request.max_create_revision || Infinity,
+  };
+  return { reverse: false, keysOnly: true, limit: Infinity, firstByCreation };
+}
+
+/** `firstPage` has been read in the view as `planFirstPage` says. */
+export async function readRange(
+  view: ReadView,
+  request: RangeRequest,
+  bytesMax = Infinity,
+  firstPage?: Page,
+): Promise<RangeResult> {
   const span = parseSpan(request.key, request.range_end);
   if (span === undefined) {
     // A compacted revision is an error even if no key is selected.
@@ -56,9 +78,23 @@ export async function readRange(view: ReadView, request: RangeRequest, bytesMax 
     return { records: [], more: false, count: 0 };
   }
   if (request.count_only) return { records: [], more: false, count: await view.count(span) };
+  const plan = planFirstPage(request);
+  const page = firstPage ?? (plan === undefined ? undefined : await view.readFirstPage(span, plan));
+  if (page !== undefined && isWholeResult(request, page)) {
+    const { records, more } = page;
+    view.context.reserveBytes(
+      view.call,
+      records.reduce((sum, record) => sum + recordMemoryBytes(record), 0),
+    );
+    return { records: [...records], more, count: page.count ?? (more ? await view.count(span) : records.length) };
+  }
   return request.sort_target === 'KEY'
-    ? readInKeyOrder(view, span, request, bytesMax)
-    : readSorted(view, span, request);
+    ? readInKeyOrder(view, span, request, bytesMax, page)
+    : readSorted(view, span, request, page);
+}
+
+function isWholeResult(request: RangeRequest, { records, more, count }: Page): boolean {
+  return request.sort_target === 'KEY' ? !more || records.length === request.limit : count !== undefined;
 }
 
 async function readInKeyOrder(
@@ -66,6 +102,7 @@ async function readInKeyOrder(
   span: KeySpan,
   request: RangeRequest,
   bytesMax: number,
+  firstPage: Page | undefined,
 ): Promise<RangeResult> {
   const { keys_only: keysOnly } = request;
   const reverse = request.sort_order === 'DESCEND';
@@ -78,7 +115,7 @@ async function readInKeyOrder(
   let more = false;
   // One record beyond the limit shows whether there are more.
   const scanLimit = hasFilters(request) ? Infinity : limit + 1;
-  for await (const page of view.scan(span, { reverse, keysOnly, limit: scanLimit })) {
+  for await (const page of view.scan(span, { reverse, keysOnly, limit: scanLimit }, firstPage)) {
     for (const record of page) {
       const isSelected = passesFilters(request, record);
       more = isSelected && records.length + unread.length === limit;
@@ -102,14 +139,19 @@ async function readInKeyOrder(
 }
 
 /** Scans the whole span and keeps the best records. Ties stay in key order. */
-async function readSorted(view: ReadView, span: KeySpan, request: RangeRequest): Promise<RangeResult> {
+async function readSorted(
+  view: ReadView,
+  span: KeySpan,
+  request: RangeRequest,
+  firstPage: Page | undefined,
+): Promise<RangeResult> {
   const limit = effectiveLimit(request);
   const keysOnly = request.sort_target !== 'VALUE' && (request.keys_only || limit <= lateValuesMax);
   const reserve = (bytes: number): void => view.context.reserveBytes(view.call, bytes);
   const best = new BestRecords(limit, createComparator(request), reserve);
   let count = 0;
   let selected = 0;
-  for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity })) {
+  for await (const page of view.scan(span, { reverse: false, keysOnly, limit: Infinity }, firstPage)) {
     const passed = hasFilters(request) ? page.filter((record) => passesFilters(request, record)) : page;
     count += page.length;
     selected += passed.length;

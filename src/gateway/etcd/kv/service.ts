@@ -13,6 +13,7 @@ import {
   buildChunkedResponse,
   isLocalRead,
   passesFilters,
+  planFirstPage,
   buildRangeResponse,
   readRange,
   selectReadView,
@@ -22,7 +23,7 @@ import {
 import { streamRange } from './range-stream.js';
 import { buildSharedRangeResponse } from './shared-listings.js';
 import { runTxn } from './txn.js';
-import { readLatest, ReadView } from './view.js';
+import { readLatest, ReadView, type Page } from './view.js';
 import {
   checkNotLagging,
   toDeleteOperation,
@@ -57,16 +58,19 @@ export class KvService {
     const span = parseSpan(request.key, request.range_end);
     const isGet = span !== undefined && isOneKey(span) && !request.keys_only && !request.count_only;
     if (isGet && request.revision <= 0) return this.get(span.start, request, call);
-    return readLatest(context, call, isLocalRead(context, request), async (latest) => {
+    const read = async (latest: ReadView, firstPage?: Page): Promise<UnaryResult<'KV.Range'>> => {
       const view = selectReadView(request, latest);
-      const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity);
+      const result = await readRange(view, request, call.acceptsChunks ? bufferedResultBytesMax : Infinity, firstPage);
       // Kubernetes watches from this revision, so it must be the one that was read.
       const header = context.buildHeader(latest.revision);
       const isChunked = call.acceptsChunks && call.reservedMemoryBytes >= bufferedResultBytesMax;
       return isChunked
         ? buildChunkedResponse(header, request, result, view)
         : buildSharedRangeResponse(header, request, result);
-    });
+    };
+    const options = request.revision <= 0 ? planFirstPage(request) : undefined;
+    const opening = span === undefined || options === undefined ? undefined : { span, options };
+    return readLatest(context, call, isLocalRead(context, request), read, opening);
   }
 
   /** Reads the latest version of one key with a single query. */

@@ -3,9 +3,11 @@
 // call agree. This node has applied that revision, so a read waits for its turn until the call's own deadline, as in etcd.
 // A timeout after a write would make etcd's mutex abandon its key.
 
+import { assertDefined } from '../../../base/assert.js';
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KeyRecord, KeySpan, Revision } from '../../../kv/commands.js';
+import type { ScanLimits } from '../../backend.js';
 import { smallResponseBytesMax } from '../../response-budget.js';
 import type { EtcdContext } from '../context.js';
 import type { EtcdCall } from '../service.js';
@@ -22,7 +24,7 @@ interface SpanAtRevision extends KeySpan {
   readonly revision: Revision;
 }
 
-export interface ScanOptions {
+export interface ScanOptions extends Pick<ScanLimits, 'wantsCount' | 'firstByCreation'> {
   readonly reverse: boolean;
   readonly keysOnly: boolean;
   /** The number of records after which the scan ends. */
@@ -37,9 +39,12 @@ interface WrittenSpan extends KeySpan {
 export interface Page {
   readonly records: readonly KeyRecord[];
   readonly more: boolean;
+  /** The number of keys in the whole span, if the node knew it without a scan. */
+  readonly count?: number | undefined;
 }
 
 const serializableConsistency = { kind: 'serializable' } as const;
+const linearizableConsistency = { kind: 'linearizable' } as const;
 const pageRecordsMax = 10_000;
 /** One such page shows whether a response needs a turn. */
 const probeBytesMax = 2 * smallResponseBytesMax;
@@ -83,20 +88,35 @@ export class ReadView {
     return view;
   }
 
-  /** The records of the span, a page at a time. */
-  async *scan(span: KeySpan, { reverse, keysOnly, limit }: ScanOptions): AsyncGenerator<readonly KeyRecord[]> {
+  /** The records of the span, a page at a time. `firstPage` is one that has been read already. */
+  async *scan(
+    span: KeySpan,
+    { reverse, keysOnly, limit }: ScanOptions,
+    firstPage?: Page,
+  ): AsyncGenerator<readonly KeyRecord[]> {
     const segments = this.splitAtWrites(span);
     let left = limit;
+    let known = firstPage;
     for (const segment of reverse ? segments.reverse() : segments) {
       for (let rest: SpanAtRevision | undefined = segment; rest !== undefined && left > 0;) {
         await this.call.reservation?.waitForCapacity();
-        const { records, more } = await this.readPage(rest, { reverse, keysOnly, limit: left });
+        const page: Page = known ?? (await this.readPage(rest, { reverse, keysOnly, limit: left }));
+        const { records, more } = page;
+        known = undefined;
         const last = records.at(-1)?.key;
         left -= records.length;
         yield records;
         rest = more && last !== undefined ? { ...segment, ...spanAfter(rest, last, reverse) } : undefined;
       }
     }
+  }
+
+  /** The first page of the span; `undefined` if a transaction's writes have divided the span. */
+  async readFirstPage(span: KeySpan, options: ScanOptions): Promise<Page | undefined> {
+    const [segment] = this.splitAtWrites(span);
+    if (segment?.start !== span.start || segment.end !== span.end) return undefined;
+    await this.call.reservation?.waitForCapacity();
+    return this.readPage(segment, options);
   }
 
   async readKey(key: ByteString, keysOnly: boolean): Promise<KeyRecord | undefined> {
@@ -142,22 +162,14 @@ export class ReadView {
   }
 
   /** Reads one page at the segment's revision, without regard to the writes of a transaction. */
-  async readPage(segment: SpanAtRevision, { reverse, keysOnly, limit }: ScanOptions): Promise<Page> {
-    const { start, end, revision } = segment;
-    const { backend } = this.context;
-    const step = this.context.backendCallOptions(this.call);
-    const { call } = this;
-    const scanLimits = call.reservation?.isLikelyToWait === true ? { call, pageBytesMax: probeBytesMax } : { call };
-    if (isOneKey(segment) && !keysOnly) {
-      const { record } = await this.withCompactionCheck(
-        backend.query({ kind: 'get', key: start, revision, scanLimits, consistency: serializableConsistency }, step),
-      );
-      return { records: record === undefined ? [] : [record], more: false };
-    }
-    const page = { start, end, reverse, keysOnly, limit: Math.min(limit, pageRecordsMax), scanLimits };
-    return this.withCompactionCheck(
-      backend.query({ kind: 'range', ...page, revision, consistency: serializableConsistency }, step),
-    );
+  async readPage(segment: SpanAtRevision, options: ScanOptions): Promise<Page> {
+    const { context, call } = this;
+    if (!isOneKey(segment) || options.keysOnly)
+      return this.withCompactionCheck(queryPage(context, call, segment, options, serializableConsistency));
+    const { start: key, revision } = segment;
+    const query = { kind: 'get', key, revision, scanLimits: { call }, consistency: serializableConsistency } as const;
+    const { record } = await this.withCompactionCheck(context.backend.query(query, context.backendCallOptions(call)));
+    return { records: record === undefined ? [] : [record], more: false };
   }
 
   /** Reads a page that is sent on its own, as the whole of the call's reservation. Call it within `buildInTurn`. */
@@ -176,6 +188,21 @@ export class ReadView {
   }
 }
 
+function queryPage(
+  context: EtcdContext,
+  call: EtcdCall,
+  { start, end, revision }: SpanAtRevision,
+  options: ScanOptions,
+  consistency: typeof serializableConsistency | typeof linearizableConsistency,
+): Promise<Page & { readonly revision: Revision }> {
+  const { reverse, keysOnly, wantsCount, firstByCreation } = options;
+  const limit = Math.min(options.limit, pageRecordsMax);
+  const pageBytesMax = call.reservation?.isLikelyToWait === true ? probeBytesMax : undefined;
+  const scanLimits = { call, pageBytesMax, wantsCount, firstByCreation };
+  const query = { kind: 'range', start, end, reverse, keysOnly, limit, revision, scanLimits, consistency } as const;
+  return context.backend.query(query, context.backendCallOptions(call));
+}
+
 /** What remains of a span after a scan has reached `key`. */
 export function spanAfter({ start, end }: KeySpan, key: ByteString, reverse: boolean): KeySpan {
   return reverse ? { start, end: key } : { start: `${key}\0`, end };
@@ -183,23 +210,32 @@ export function spanAfter({ start, end }: KeySpan, key: ByteString, reverse: boo
 
 /**
  * Runs `read` on the latest revision, and again if it has to wait for its turn or compaction overtakes it. A
- * serializable read is local, but never older than a revision that this node has reported.
+ * serializable read is local, but never older than a revision that this node has reported. With `opening`, the
+ * revision is that of this page, which saves a query. `read` gets the page on its first run.
  */
 export async function readLatest<T>(
   context: EtcdContext,
   call: EtcdCall,
   isSerializable: boolean,
-  read: (view: ReadView) => Promise<T>,
+  read: (view: ReadView, firstPage?: Page) => Promise<T>,
+  opening?: { readonly span: KeySpan; readonly options: ScanOptions },
 ): Promise<T> {
   const findRevision = async (): Promise<Revision> => {
     if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
     return isSerializable ? context.cluster().revision : context.backend.readIndex(context.backendCallOptions(call));
   };
-  let revision = await findRevision();
+  const readOpeningPage = async ({ span, options }: NonNullable<typeof opening>): ReturnType<typeof queryPage> => {
+    if (isSerializable) await awaitApplied(context, call, context.reportedRevision);
+    const consistency = isSerializable ? serializableConsistency : linearizableConsistency;
+    return queryPage(context, call, { start: span.start, end: span.end, revision: 0 }, options, consistency);
+  };
+  let revision = opening === undefined ? await findRevision() : undefined;
   return context.buildInTurn(call, async () => {
     for (;;) {
       try {
-        return await read(new ReadView(context, call, revision, true));
+        const page = revision === undefined ? await readOpeningPage(assertDefined(opening, 'the opening')) : undefined;
+        revision = assertDefined(page?.revision ?? revision, 'the revision of the read');
+        return await read(new ReadView(context, call, revision, true), page);
       } catch (error) {
         if (!(error instanceof CompactedDuringReadError)) throw error;
         context.reserveBytes(call, -call.reservedMemoryBytes);

@@ -1,21 +1,30 @@
-// Prefetches the live keys of a range for a command. LevelDB iterators are asynchronous, so the apply loop
-// fetches the stored keys while the command waits, and they are merged with the memtables here. Prefetching
-// has no side effects and gives the same result on every node, however its state is split between memtables
-// and store.
+// Prefetches the live keys of a range for a command, from the key index where it has them. Otherwise the apply loop
+// fetches the stored keys while the command waits, because LevelDB iterators are asynchronous, and they are merged with
+// the memtables here. Prefetching gives the same result on every node, however its state is split between index,
+// memtables and store.
 
 import { kvLimits, type KeySpan, type Revision } from '../../commands.js';
 import type { CommandLevels } from '../../format-level.js';
-import type { KeyWithLatestMeta, FetchPin, Memtables } from '../../memtables.js';
+import {
+  spanAfterSlice,
+  type KeyWithLatestMeta,
+  type FetchPin,
+  type Memtables,
+  type MergeResult,
+} from '../../memtables.js';
 import { liveRange, tombstoneRange } from '../../records/schema.js';
 import type { StoreRange, StoreRecord } from '../../store.js';
-import type { Prefetch } from '../prefetch.js';
+import type { PendingFetch, Prefetch } from '../prefetch.js';
 
 /** The minimum sizes of successive fetches. They grow, since many stored keys may be deleted in the memtables. */
 const firstFetchKeysMin = [32, 256];
 const laterFetchKeysMin = 1_000;
 /** The maximum fetch size, which bounds the time that one merge takes. */
 const fetchKeysMax = kvLimits.commandKeysMax + 1;
-const emptySpan: KeySpan = { start: '', end: '' };
+/** Commands yield after they have taken this many keys from the key index, in one range or in many. */
+const indexedKeysPerTickMax = 1_024;
+/** Finding a range in the index costs as much as this many keys. */
+const keysPerIndexedRange = 32;
 
 export interface RangePrefetchOptions {
   /** Defaults to the key limit of one command. */
@@ -40,7 +49,6 @@ export function bulkLimitsForLevel(formatLevel: number, levels: CommandLevels): 
 
 export class RangePrefetch implements Prefetch {
   private readonly memtables: Memtables;
-  private readonly span: KeySpan;
   private readonly pin: FetchPin;
   private readonly keysMax: number;
   private readonly bytesMax: number;
@@ -62,15 +70,10 @@ export class RangePrefetch implements Prefetch {
     this.bytesMax = plan.bytesMax ?? kvLimits.commandBytesMax;
     this.reverse = plan.reverse ?? false;
     this.deletedAfter = plan.deletedAfter;
-    this.span = { start: range.start, end: range.end };
-    this.remainingSpan = this.span;
+    this.remainingSpan = { start: range.start, end: range.end };
     // The hold keeps flushed memtables in memory. It stays open until the command is done, because fetched
     // records are merged with the memtables later.
     this.pin = memtables.acquirePin();
-    const known = this.deletedAfter === undefined ? memtables.cachedKeysInSpan(this.span) : undefined;
-    if (known === undefined) return;
-    this.remainingSpan = emptySpan;
-    this.addRecords(this.reverse ? known.toReversed() : known);
   }
 
   /** Whether the range exceeds the limit on keys or key bytes. If so, `foundKeys` holds only the first keys. */
@@ -83,10 +86,22 @@ export class RangePrefetch implements Prefetch {
     return this.keyBytes;
   }
 
-  /** What must be fetched from the store next; `undefined` when `foundKeys` is final. */
-  nextFetch(): StoreRange | undefined {
+  /** Whether `foundKeys` is final. */
+  isDone(): boolean {
     const { start, end } = this.remainingSpan;
-    if (this.isOverLimit || (end !== undefined && start >= end)) return undefined;
+    return this.isOverLimit || (end !== undefined && start >= end);
+  }
+
+  /** Takes the next keys from the key index, or returns what must be fetched. Returns `undefined` once it is done. */
+  nextFetch(): PendingFetch | undefined {
+    const { memtables } = this;
+    while (!this.isDone() && this.takeIndexedSlice()) {
+      if (memtables.keysTakenSinceYield < indexedKeysPerTickMax) continue;
+      memtables.keysTakenSinceYield = 0;
+      return 'nextTick';
+    }
+    if (this.isDone()) return undefined;
+    const { start, end } = this.remainingSpan;
     const fetchKeysMin = firstFetchKeysMin[this.mergeCount] ?? laterFetchKeysMin;
     const wanted = Math.min(Math.max(this.keysMax + 1 - this.foundKeys.length, fetchKeysMin), fetchKeysMax);
     return this.liveRecords === undefined
@@ -104,15 +119,7 @@ export class RangePrefetch implements Prefetch {
     const [live, deleted] = this.liveRecords === undefined ? [records, []] : [this.liveRecords, records];
     this.liveRecords = undefined;
     this.mergeCount++;
-    const { coveredSpan, candidates } = this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted);
-    this.addRecords(reverse ? candidates.reverse() : candidates);
-    if (this.isOverLimit) return;
-    if (reverse) this.remainingSpan = { start: this.remainingSpan.start, end: coveredSpan.start };
-    else
-      this.remainingSpan =
-        coveredSpan.end === undefined ? emptySpan : { start: coveredSpan.end, end: this.remainingSpan.end };
-    const isComplete = this.nextFetch() === undefined;
-    if (isComplete && this.deletedAfter === undefined) this.memtables.cacheKeysInSpan(this.span, this.foundKeys);
+    this.addSlice(this.memtables.merge(this.remainingSpan, range.limit, reverse, live, deleted));
   }
 
   /** Releases the hold when the command is done. */
@@ -120,10 +127,22 @@ export class RangePrefetch implements Prefetch {
     this.memtables.releasePin(this.pin);
   }
 
-  /** Adds candidates, given in scan order, until the limit is exceeded. */
-  private addRecords(candidates: readonly KeyWithLatestMeta[]): void {
-    const { deletedAfter = Infinity } = this;
-    for (const candidate of candidates) {
+  private takeIndexedSlice(): boolean {
+    // The index has no tombstones.
+    if (this.deletedAfter !== undefined) return false;
+    const limit = Math.min(this.keysMax + 1 - this.foundKeys.length, indexedKeysPerTickMax);
+    const slice = this.memtables.keyIndex.slice(this.remainingSpan, limit, this.reverse);
+    if (slice === undefined) return false;
+    this.memtables.keysTakenSinceYield += keysPerIndexedRange + slice.candidates.length;
+    this.addSlice(slice);
+    return true;
+  }
+
+  /** Adds the candidates in scan order, until the limit is exceeded. */
+  private addSlice(slice: MergeResult): void {
+    const { reverse, deletedAfter = Infinity } = this;
+    this.remainingSpan = spanAfterSlice(this.remainingSpan, slice, reverse);
+    for (const candidate of reverse ? slice.candidates.reverse() : slice.candidates) {
       if (candidate.latestMeta.deleted && candidate.latestMeta.modRevision <= deletedAfter) continue;
       this.foundKeys.push(candidate);
       this.keyBytes += candidate.key.length;

@@ -41,8 +41,7 @@ export function buildNodeConfig(knobs: Knobs, logEntriesMax = knobs.snapshotLogE
       ...defaultNodeConfig.store,
       groupBytesMax: knobs.groupBytesMax,
       groupIntervalMs: knobs.groupIntervalMs,
-      // A small flush size also gives a small key cache, so that cache misses are tested.
-      cacheBytesMax: knobs.groupBytesMax,
+      cacheBytesMax: knobs.cacheBytesMax ?? knobs.groupBytesMax,
     },
     // By default the minimum retention, so that long runs compact their early history.
     history:
