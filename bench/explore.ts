@@ -2,11 +2,11 @@
 // forms costs. It uses the default settings, but adds unequal clocks for the bug no-clock-leeway. It exits with 1 if a bug
 // is missed or a correct service fails.
 //
-//   npm run bench:run -- explore [--cases wiki,stale-read] [--seeds 20] [--first-seed 1] [--narrow] [--stories]
+//   npm run bench:run -- explore [--cases wiki,stale-read] [--seeds 20] [--first-seed 1] [--narrow] [--thorough] [--stories]
 //
-// A case is the id of a bug, or the name of a service for its correct form: box-office, wiki, dns-controller, accounts or
-// image-studio. `--stories` prints each result in full.
-// `--narrow` searches for each bug with only the kinds of fault that it needs. Without it, 20 seeds take hours.
+// A case is the id of a bug, or the name of a service for its correct form: box-office, wiki, dns-controller, accounts,
+// image-studio or print-shop. `--stories` prints each result in full. `--thorough` sets the option of that name.
+// `--narrow` searches for each bug with only the kinds of fault that it needs.
 
 import { parseArgs } from 'node:util';
 import { cases, narrowOptions, searchCase, type CaseResult } from './explore/cases.js';
@@ -18,6 +18,7 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '20' },
     'first-seed': { type: 'string', default: '1' },
     narrow: { type: 'boolean', default: false },
+    thorough: { type: 'boolean', default: false },
     stories: { type: 'boolean', default: false },
   },
 });
@@ -44,7 +45,11 @@ for (const searched of cases.filter(({ name }) => names.includes(name))) {
   const cpuSeconds: number[] = [];
   for (const seed of seeds) {
     const before = process.cpuUsage();
-    const result = await searchCase(searched, { seed, ...(values.narrow && narrowOptions(searched)) });
+    const result = await searchCase(searched, {
+      seed,
+      thorough: values.thorough,
+      ...(values.narrow && narrowOptions(searched)),
+    });
     const { user, system } = process.cpuUsage(before);
     results.push(result);
     cpuSeconds.push((user + system) / 1e6);

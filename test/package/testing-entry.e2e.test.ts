@@ -128,6 +128,18 @@ describe('kvorum/testing', () => {
     expect((await run(narrowed.replace('crypto.randomUUID()', 'order'))).stderr).toContain('8 runs passed');
   });
 
+  test("its guide's webhook shows a late event that overwrites a newer one, and its skip passes", async () => {
+    const blocks = blocksOf(readFileSync(join(root, 'docs/guides/testing.md'), 'utf8'), 'js');
+    const imports = "import assert from 'node:assert/strict';\nimport { explore } from 'kvorum/testing';\n";
+    const [webhook = '', skip = ''] = ["world.partner('billing'", 'world.skip('].map((text) =>
+      blocks.find((block) => block.includes(text)),
+    );
+    const { stderr } = await run(imports + skip.replace(/^}\);$/m, '}, { runs: 2 });') + '\n' + webhook);
+    expect(stderr).toMatch(
+      /2 runs passed[^]*fails with 1 fault[^]*put plans\/ada = cancelled[^]*put plans\/ada = active/,
+    );
+  });
+
   test('exports what its documentation names', async () => {
     const { stdout, stderr } = await run(`
       import * as testing from 'kvorum/testing';

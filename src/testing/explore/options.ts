@@ -25,6 +25,7 @@ import type { ExploreFault, ExploreOptions, FaultKind, PartnerOptions, ServiceOp
 
 export interface ExploreSettings {
   readonly runsMax: number | undefined;
+  readonly isThorough: boolean;
   readonly seed: number;
   readonly startDate: string;
   /** The kinds that `exclude` names, and the optional ones that `include` does not. */
@@ -52,6 +53,7 @@ export function requireFunction(value: unknown, name: string): void {
 export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
   const given = copyOptions(options, 'explore', [
     'runs',
+    'thorough',
     'seed',
     'startDate',
     'exclude',
@@ -72,6 +74,7 @@ export function checkExploreOptions(options: ExploreOptions): ExploreSettings {
   }
   return {
     runsMax: given.runs === undefined ? undefined : checkInteger(given.runs, 'runs', 1, runsMax, 1),
+    isThorough: checkBooleanOption(given.thorough, 'thorough'),
     seed: checkInteger(given.seed, 'seed', 0, seedMax, 1),
     startDate: new Date(checkStartDate(given.startDate ?? testDefaults.exploreStartMs ?? Date.now())).toISOString(),
     excludedKinds,

@@ -3,7 +3,25 @@
 import { wallStartMs } from '../../sim/world/scheduler.js';
 import type { ExploreFault, ExploreReplay, FaultKind } from './types.js';
 
-export type RunPlan = ExploreReplay;
+export interface Aim {
+  readonly form: FaultForm;
+  readonly address: string;
+  /** What `placeOf` returns for the request. For a later fault of a chain, it is what `relationOf` returns. */
+  readonly place: string;
+  /** Which request of that place it hits, from 1: within an attempt, in the background, or since the previous fault. */
+  readonly count: number;
+  /** The earliest attempt of the call in which the first fault of a chain may fire. */
+  readonly attemptIndex: number;
+}
+
+/** Faults that fire in this order. */
+export type Chain = readonly Aim[];
+
+export interface RunPlan extends ExploreReplay {
+  /** The faults that the search tries. A run with several chains is a pool. */
+  readonly chains?: readonly Chain[];
+}
+
 export type FaultForm = Pick<ExploreFault, 'kind' | 'variant'>;
 
 /** The variants that each kind has besides its usual form. */
@@ -16,12 +34,14 @@ export const variantsByKind: Readonly<Record<FaultKind, readonly ExploreFault['v
   compaction: ['watchers', 'ownWatch'],
   lag: ['otherFollower'],
   failover: [],
-  partnerError: [],
+  partnerError: ['long'],
   partnerNoResponse: [],
   partnerDelay: ['long'],
   slow: [],
   deploy: ['after', 'otherInstance'],
   clockSkew: ['ahead'],
+  webhookDelay: ['long'],
+  webhookRepeat: ['long'],
   stickyCaller: [],
 };
 
@@ -46,6 +66,15 @@ export function strikesAfterResult({ kind, variant }: FaultForm): boolean {
   return kind === 'crashAfter' || kind === 'slow' || kind === 'partnerNoResponse' || variant === 'after';
 }
 
+/** Whether it only lets other work overtake a request for a moment. */
+export function isBriefDelay({ kind, variant }: FaultForm): boolean {
+  return kind === 'slow' || (variant === undefined && (kind === 'partnerDelay' || kind.startsWith('webhook')));
+}
+
+export function isPool({ chains = [] }: RunPlan): boolean {
+  return chains.length > 1;
+}
+
 /** The address of the start of an instance, at which its clock is set. */
 export function startAddress(service: string): string {
   return `${service}: start`;
@@ -54,8 +83,4 @@ export function startAddress(service: string): string {
 /** A replay that was saved without a date ran at that of the simulator. */
 export function startMsOf({ startDate }: RunPlan): number {
   return startDate === undefined ? wallStartMs : Date.parse(startDate);
-}
-
-export function withFault(plan: RunPlan, fault: ExploreFault): RunPlan {
-  return { ...plan, nodes: needsFollowers(fault) ? 3 : plan.nodes, faults: [...plan.faults, fault] };
 }

@@ -15,7 +15,10 @@ import type { KvorumClient } from '../../client/client.js';
  * - `slow`: one response takes a second, so other work overtakes it.
  * - `deploy`: the instance gets SIGTERM, takes no new calls, and is killed if it still runs after 30 s.
  * - `partnerError`, `partnerNoResponse`: a call to a partner fails without an effect, or after its effect.
+ *   In its long form, `partnerError` keeps the partner down until a retry loop gives up.
  * - `partnerDelay`: a call to a partner takes a second, or as long as an outage.
+ * - `webhookDelay`: a partner's call to a service arrives a second or an outage late, so later ones overtake it.
+ * - `webhookRepeat`: a partner's call to a service arrives twice, at the same time or an outage apart.
  * - `stickyCaller`: after another fault, the caller retries at the same instance, which shows one that stays broken.
  * - `clockSkew`: the clock of one instance is a second behind or ahead. It is tried only if `include` names it.
  */
@@ -33,6 +36,8 @@ export type FaultKind =
   | 'partnerError'
   | 'partnerNoResponse'
   | 'partnerDelay'
+  | 'webhookDelay'
+  | 'webhookRepeat'
   | 'stickyCaller'
   | 'clockSkew';
 
@@ -63,10 +68,15 @@ export interface ExploreReplay {
 /** Options of `explore`. */
 export interface ExploreOptions {
   /**
-   * The most runs that the search may take, 1 .. 100,000. By default, it takes as many as the single faults and the faults
-   * during recovery need, and 50 or more for pairs.
+   * The most runs that the search may take, 1 .. 100,000. By default, it takes as many as its planned faults need, and
+   * some for a sample of pairs. The runs that look for the cause of a failure do not count.
    */
   readonly runs?: number | undefined;
+  /**
+   * Whether each planned fault or pair gets a run of its own, where no other can hide its effect, and the writes of locks
+   * and of the kit get every fault. That takes several times as long. Default false: one run carries up to 12 of them.
+   */
+  readonly thorough?: boolean | undefined;
   /** An integer 0 .. 2^32-1 that determines delays, random ids and the choice of pairs. Default 1. */
   readonly seed?: number | undefined;
   /** The date at which every run starts, as a `Date` or in Unix milliseconds. A replay has its own. Default: now. */
@@ -75,7 +85,7 @@ export interface ExploreOptions {
   readonly exclude?: readonly FaultKind[] | undefined;
   /** The kinds of fault to add to the default ones. Only `clockSkew` is not among those. */
   readonly include?: readonly FaultKind[] | undefined;
-  /** Repeats one run instead of searching. `runs`, `seed`, `exclude` and `include` then have no effect. */
+  /** Repeats one run instead of searching. `runs`, `thorough`, `seed`, `exclude` and `include` then have no effect. */
   readonly replay?: ExploreReplay | undefined;
   /** Whether a failure tells its whole story, with whole values. By default, the story fits on one screen. */
   readonly fullStory?: boolean | undefined;
@@ -185,7 +195,8 @@ export interface ExploreWorld {
   /**
    * Wraps the fake of another system: a function, or an object with methods. The services' calls to it appear in the
    * story and get faults. Every call returns a promise, and ends early if an `AbortSignal` among its arguments aborts.
-   * `name` follows the rule for services.
+   * The calls that the fake makes to a service are webhooks, which may arrive late or twice. `name` follows the rule for
+   * services.
    *
    * @example
    * ```ts
@@ -216,6 +227,25 @@ export interface ExploreWorld {
    * ```
    */
   settle(): Promise<void>;
+  /**
+   * Lets `ms` pass, at most ten years, and simulates only the moments at which something is due. Timers, delayed tasks and
+   * schedules run at their times, and keys with a TTL expire. A timer or schedule that would repeat over 100 times, and
+   * more often than daily, runs only a few times and at the end. Living instances keep their locks and leases. Rejects with
+   * INVALID_ARGUMENT for another length.
+   *
+   * @example
+   * ```ts
+   * import { explore } from 'kvorum/testing';
+   *
+   * await explore(async (world) => {
+   *   const call = world.service('trials', (kv) => kv);
+   *   await call((kv) => kv.put('trials/ada', '', { ttlMs: 7 * 86_400_000 }));
+   *   await world.skip(8 * 86_400_000);
+   *   if ((await world.kv.get('trials/ada')) !== undefined) throw new Error('the trial has not ended');
+   * });
+   * ```
+   */
+  skip(ms: number): Promise<void>;
   /**
    * Adds a line to the story of a failure.
    *

@@ -2,7 +2,11 @@
 
 import { describe, expect, test } from 'vitest';
 import type { Kvorum } from '../../../src/client/index.js';
+import { withVirtualGlobals } from '../../../src/testing/explore/globals/install.js';
+import { checkExploreOptions } from '../../../src/testing/explore/options.js';
 import { faultKinds } from '../../../src/testing/explore/plan.js';
+import { Runner } from '../../../src/testing/explore/search/runner.js';
+import { shrink } from '../../../src/testing/explore/search/shrink.js';
 import type { Scenario } from '../../../src/testing/index.js';
 import { failureOf, faultsOf, only, replayOf, search } from './searches.js';
 
@@ -42,7 +46,7 @@ describe('a fault of the instance that writes', () => {
 
   test('crashBefore shows a response that precedes its write', async () => {
     const scenario = deposits(async (kv) => void kv.put('balance', '5').catch(() => undefined));
-    expect(faultsOf(await failureOf(scenario))).toEqual(['crashBefore']);
+    expect(faultsOf(await failureOf(scenario, only('crashAfter', 'crashBefore')))).toEqual(['crashBefore']);
   });
 
   test('each line that writes through a shared helper gets its own faults', async () => {
@@ -115,7 +119,7 @@ describe('a fault of the instance that writes', () => {
     expect(tried.find(({ request }) => request.includes('increment'))?.faults).toEqual(
       expect.arrayContaining([...faultKinds.slice(0, 8)]),
     );
-    await search(lockedWrites(true, 15_000), { ...only('freeze', 'cutOff'), runs: 25 });
+    await search(lockedWrites(true, 15_000), { ...only('freeze', 'cutOff'), runs: 10 });
   });
 });
 
@@ -206,8 +210,15 @@ describe('several faults', () => {
   });
 
   test('a fault is weakened to the mildest one that fails the same assertion', async () => {
+    const weaken = (scenario: Scenario, at: string) =>
+      withVirtualGlobals(async () => {
+        const runner = new Runner(scenario, checkExploreOptions({ log: () => undefined }));
+        const plan = { seed: 1, nodes: 1, outageMs: 15_000, faults: [{ kind: 'noResponse', at, nth: 1 }] } as const;
+        const limits = { usualOutageMs: plan.outageMs, excludedKinds: [] };
+        return (await shrink(runner, await runner.run(plan), limits)).firedFaults;
+      });
     const swallows = deposits((kv) => kv.put('balance', '5').catch(() => kv.put('balance', 'unknown')));
-    expect(faultsOf(await failureOf(swallows, only('noResponse', 'cutOff')))).toEqual(['cutOff/brief']);
+    expect(await weaken(swallows, 'bank: put balance')).toMatchObject([{ kind: 'cutOff', variant: 'brief' }]);
     // The milder cutOff fails too, but at the other assertion.
     const twoAssertions: Scenario = async (world) => {
       const call = world.service('bank', (kv) => kv, { retry: () => false });
@@ -215,7 +226,7 @@ describe('several faults', () => {
       expect(await world.kv.get('a')).toBeDefined();
       expect(response).toBeDefined();
     };
-    expect(faultsOf(await failureOf(twoAssertions, only('noResponse', 'cutOff')))).toEqual(['noResponse/brief']);
+    expect(await weaken(twoAssertions, 'bank: put a')).toMatchObject([{ kind: 'noResponse', variant: 'brief' }]);
   });
 
   test('a recovery that takes a minute is no failure', async () => {

@@ -50,6 +50,16 @@ const programs: Record<string, (log: Log) => unknown> = {
     queueMicrotask(() => log('microtask'));
     await timers.setTimeout(20);
   },
+  async 'the order of the ticks and the promise callbacks of a timer'(log) {
+    for (const schedule of [setTimeout, setImmediate]) {
+      schedule(() => (queueMicrotask(() => log('microtask')), process.nextTick(log, 'tick')));
+      await timers.setTimeout(5);
+    }
+  },
+  'the bits of random numbers'(log) {
+    const draws = [() => Math.random() * 2 ** 53, () => crypto.randomInt(2 ** 47)];
+    for (const draw of draws) log(new Set(Array.from({ length: 200 }, () => draw() % 4)).size > 1);
+  },
   async 'the objects of timers'(log) {
     const timer = setTimeout(
       function (this: unknown, word: string) {

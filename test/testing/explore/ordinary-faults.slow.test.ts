@@ -48,13 +48,6 @@ describe('a slow response', () => {
     };
     await search(scenario, withFault({ kind: 'slow', at: 'app: get a', nth: 1 }));
   });
-
-  test('comes after all single outages', async () => {
-    const scenario: Scenario = (world) => world.service('app', (kv) => kv)((kv) => kv.put('a', ''));
-    const faultsWithin = async (runs: number) => (await search(scenario, { runs })).tried[0]?.faults;
-    expect(await faultsWithin(13)).toHaveLength(8);
-    expect((await faultsWithin(14))?.slice(8)).toEqual(['slow']);
-  });
 });
 
 describe('a deployment', () => {

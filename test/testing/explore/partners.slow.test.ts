@@ -1,9 +1,12 @@
 // A wrapped fake gets faults, and its calls appear in the story.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { z } from 'zod';
+import type { Kvorum } from '../../../src/client/index.js';
+import { task } from '../../../src/kit/index.js';
 import type { ExploreFault, FaultKind, PartnerFailure, Scenario } from '../../../src/testing/index.js';
-import { failureOf, faultsOf, only, runOnce, search } from './searches.js';
+import { failureOf, faultsOf, only, replayOf, runOnce, search } from './searches.js';
 
 type Charge = (key: string, options?: { signal: AbortSignal }) => Promise<unknown>;
 
@@ -125,4 +128,93 @@ test('a partner gets the arguments as they were at the call', async () => {
     });
     expect(received).toContain('ada');
   }, only('partnerError'));
+});
+
+describe('a partner that stays down', () => {
+  const down = withFault({ kind: 'partnerError', variant: 'long', at: 'shop: call bank.charges.create' });
+  const retrying = (tries: number, pauseMs: (retry: number) => number) => async (charge: Charge) => {
+    for (let retry = 0; retry < tries; retry++) {
+      if (await charge('o1').catch(() => false)) return;
+      await sleep(pauseMs(retry));
+    }
+  };
+
+  test('is found by the search, and the story counts the failed calls', async () => {
+    const error = await failureOf(payment(retrying(5, () => 100)), only('partnerError'));
+    expect(faultsOf(error)).toEqual(['partnerError/long']);
+    expect(error.message).toMatch(/GOES DOWN before[^]*the partner failed 5 calls/);
+  });
+
+  test('outlasts the 11 tries of p-retry, but not a loop that never gives up', async () => {
+    const { message } = await failureOf(payment(retrying(11, (retry) => (retry < 10 ? 1_000 * 2 ** retry : 0))), down);
+    expect(message).toContain('failed 11 calls in 1023 s');
+    await search(payment(retrying(Infinity, () => 1_000)), down);
+  });
+
+  test('does not outlast the attempts of a task', async () => {
+    await search(async (world) => {
+      let chargeCount = 0;
+      const bank = world.partner('bank', { charges: { create: () => void chargeCount++ } });
+      const call = world.service(
+        'shop',
+        (kv) => {
+          const charges = task(kv, 'charges/', { input: z.null() });
+          charges.work(() => bank.charges.create()).on('error', () => undefined);
+          return charges;
+        },
+        { instances: 1 },
+      );
+      await call((charges) => charges.start(null));
+      await world.settle();
+      expect(chargeCount).toBe(1);
+    }, down);
+  });
+});
+
+describe('a webhook', () => {
+  const subscription =
+    (handle: (kv: Kvorum, version: number) => Promise<unknown>, expected: string): Scenario =>
+    async (world) => {
+      const call = world.service('shop', (kv) => kv);
+      const billing = world.partner('billing', { change: (version: number) => void call((kv) => handle(kv, version)) });
+      await billing.change(1);
+      await sleep(200);
+      await call(() => billing.change(2));
+      await world.settle();
+      expect((await world.kv.get('plan'))?.text()).toBe(expected);
+    };
+  const overwrite = (kv: Kvorum, version: number) => kv.put('plan', String(version));
+  const addUnlessSeen = async (kv: Kvorum, version: number) => {
+    if (await kv.get(`seen/${version}`)) return;
+    await kv.txn({
+      success: [
+        { put: `seen/${version}`, value: '' },
+        { increment: 'plan', by: version },
+      ],
+    });
+  };
+
+  test.each<[string, Scenario, RegExp]>([
+    [
+      'webhookDelay',
+      subscription(overwrite, '2'),
+      /billing +its WEBHOOK IS 1 s LATE[^]*Other calls of the partner arrived before/,
+    ],
+    ['webhookRepeat', subscription(addUnlessSeen, '3'), /SENT TWICE at once[^]*got this call of the partner twice/],
+    ['webhookRepeat/long', subscription(overwrite, '2'), /TWICE, 15 s apart[^]*plan = 2[^]*plan = 1/],
+  ])('%s shows its bug, and replays', async (fault, scenario, story) => {
+    const error = await failureOf(scenario, only(fault.split('/')[0] as FaultKind));
+    expect(faultsOf(error)).toEqual([fault]);
+    expect((await failureOf(scenario, { replay: replayOf(error) })).message).toMatch(story);
+  });
+
+  test('that keeps the newest version passes', async () => {
+    const keepNewest = (kv: Kvorum, version: number) =>
+      kv.update('plan', (entry) => String(Math.max(version, Number(entry?.text() ?? 0))));
+    const { tried } = await search(subscription(keepNewest, '2'), {
+      ...only('webhookDelay', 'webhookRepeat'),
+      runs: 9,
+    });
+    expect(tried).toMatchObject([{ request: 'billing: call shop', faults: ['webhookDelay', 'webhookRepeat'] }]);
+  });
 });

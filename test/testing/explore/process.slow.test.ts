@@ -91,6 +91,29 @@ test.each<[string, Program, unknown[], number]>([
     ['unhandledRejection', 'rejected', 'uncaughtException'],
     0,
   ],
+  [
+    'a rejection that is thrown again',
+    (_kv, log) => {
+      process
+        .on('unhandledRejection', fail)
+        .on('uncaughtException', ({ message }, origin) => log(`${message} ${origin}`));
+      void Promise.reject(new Error('lost'));
+    },
+    ['oops uncaughtException'],
+    0,
+  ],
+  [
+    'a rejection without an error, which is handled late',
+    (_kv, log) => {
+      const { promise, reject } = Promise.withResolvers();
+      process.on('uncaughtException', (error) => log(Reflect.get(error, 'code')));
+      process.on('rejectionHandled', (handled) => log(handled === promise));
+      reject('no');
+      setTimeout(() => void promise.catch(() => undefined), 5);
+    },
+    ['ERR_UNHANDLED_REJECTION', true],
+    0,
+  ],
 ])('%s acts as in Node', async (_name, program, log, restarts) => {
   const { exitCode } = process;
   expect(await play(program)).toEqual({ log, restarts });

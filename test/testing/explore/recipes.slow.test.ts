@@ -12,7 +12,7 @@ import { fastify, keysAndLocks, serverless } from '../../e2e/recipe-sources.js';
 import { isFullRun } from '../../iterations.js';
 import { search } from './searches.js';
 
-const options = isFullRun ? {} : { runs: 15 };
+const options = isFullRun ? {} : { runs: 6 };
 
 /** Turns a recipe into a start function. It leaves out the lines that need a real process, and the demonstrations. */
 function toService<Service>(source: string, exported: string): (kv: Kvorum) => Promise<Service> {

@@ -167,14 +167,19 @@ describe('a pass', () => {
       },
       ['ada', 'bob'],
     );
-    const result = await explore(scenario, { exclude: ['lag'], runs: 4, log: (line) => lines.push(line) });
-    expect(result).toMatchObject({ runs: 4, combinations: 0, outageMs: 15_000 });
+    const result = await explore(scenario, {
+      exclude: ['lag'],
+      runs: 3,
+      thorough: true,
+      log: (line) => lines.push(line),
+    });
+    expect(result).toMatchObject({ runs: 3, combinations: 0, outageMs: 15_000 });
     expect(result.tried).toEqual([
-      { request: 'shop: put orders/ada, increment sold', faults: ['crashAfter', 'crashBefore'], isRecovery: false },
+      { request: 'shop: put orders/ada, increment sold', faults: ['crashAfter'], isRecovery: false },
       { request: 'shop: put seen/ada', faults: ['crashAfter'], isRecovery: false },
     ]);
     expect(result.untried.join('\n')).toMatch(
-      /^lag, which.*\n\d+ planned runs beyond the option runs[^]*a TTL of 3\d\d\d s/,
+      /^lag, which.*\n\d+ planned faults beyond the option runs[^]*a TTL of 3\d\d\d s/,
     );
     expect(result.summary).not.toContain('settle');
     expect(lines.at(-1)).toBe(result.summary);
@@ -255,6 +260,7 @@ describe('a bad scenario', () => {
   const replay = { seed: 1, nodes: 1, outageMs: 15_000, faults: [] };
   test.each<[unknown, string]>([
     [{ run: 5 }, 'run is not an option of explore'],
+    [{ thorough: 'yes' }, 'thorough must be'],
     [{ runs: 0 }, 'runs must be an integer 1 .. 100000'],
     [{ exclude: ['crash'] }, 'is not a kind of fault; the kinds are crashAfter'],
     [{ include: 'clockSkew' }, 'include must be an array'],

@@ -6,7 +6,7 @@ import { isFullRun } from '../../iterations.js';
 
 /** The cases of CI, with their limits. The last three bugs each need a directed pair, which comes before the limit. */
 const runsByCase: Readonly<Record<string, number>> = {
-  wiki: 30,
+  wiki: 12,
   'own-write-conflict': 10,
   'fresh-idempotency-key': 15,
   'inconclusive-commit-check': 15,

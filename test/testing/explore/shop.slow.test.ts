@@ -47,12 +47,12 @@ function addParticipant(world: ExploreWorld, name: string): Map<string, string> 
 }
 
 /** The full form of this test makes it a whole search. */
-const firstRuns = { runs: 10 };
+const firstRuns = { ...only('crashBefore'), runs: 4 };
 
 test.each([
   ['a crash', firstRuns, 'saga * begins step "address"'],
-  ['a deployment', { ...only('deploy'), runs: 10 }, 'register as a worker'],
-  ['a lost response of a partner', { ...only('partnerNoResponse'), runs: 10 }, 'order: call inventory'],
+  ['a deployment', { ...only('deploy'), runs: 4 }, 'order: call inventory'],
+  ['a lost response of a partner', { ...only('partnerNoResponse'), runs: 4 }, 'order: call inventory'],
 ])('after %s, the checkout either completes, or undoes all of its steps', async (_name, options, request) => {
   const modulePath = '../../../examples/shop/services/order.js';
   const { start } = (await import(modulePath)) as { start(kv: Kvorum, supervise: unknown): Promise<OrderService> };

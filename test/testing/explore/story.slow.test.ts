@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { task } from '../../../src/kit/index.js';
-import type { Scenario } from '../../../src/testing/index.js';
+import type { FaultKind, Scenario } from '../../../src/testing/index.js';
 import { failureOf, only, replayOf } from './searches.js';
 
 const staleCache: Scenario = async (world) => {
@@ -129,4 +129,57 @@ test('other long values show where they differ, and never look the same', async 
   expect((await linesAbout(texts, true)).slice(0, 2)).toEqual(texts);
   const binary = await linesAbout([Uint8Array.of(0xff, 1), Uint8Array.of(0xff, 2)]);
   expect(binary).toEqual(['(2 bytes)', '(2 bytes) [variant 2]', '(2 bytes) [variant 2]']);
+});
+
+const replaying = (kind: FaultKind, at: string, variant?: 'brief') => ({
+  replay: { seed: 1, nodes: 1, outageMs: 15_000, faults: [{ kind, at, nth: 1, ...(variant && { variant }) }] },
+});
+
+test('the calls to a partner, the retry and the response outrank many writes, and name their call', async () => {
+  const scenario: Scenario = async (world) => {
+    let count = 0;
+    const cloud = world.partner('cloud', { create: (_options: object) => `vm-${++count}` });
+    const call = world.service('labs', (kv) => kv);
+    await call(async (kv) => {
+      const machine = await cloud.create({ before: padding, key: `key-${count}`, after: padding });
+      await kv.put('lab', machine);
+      return 'opened';
+    });
+    for (let size = 1; size <= 30; size++) await call((kv) => kv.put('lab', 'x'.repeat(size)));
+    assert.fail('the end');
+  };
+  const { message } = await failureOf(scenario, replaying('crashBefore', 'labs: put lab'));
+  expect(message).toMatch(
+    /call 1 +labs#1 +call cloud.create\(.*key-0.*'vm-1'[^]*call 1 +scenario +retries at[^]*key-1.*'vm-2'[^]*call 1 +labs#2 +responds with 'opened'/,
+  );
+  expect(message).toMatch(/call 2 +labs#\d +put lab = x /);
+});
+
+test('the line of a fault shows the value of its moment, and the closing words do not blame a refused write', async () => {
+  const parcel = (state: string) => JSON.stringify({ padding, state });
+  const scenario =
+    (isGuarded: boolean): Scenario =>
+    async (world) => {
+      await world.kv.put('parcel', parcel('new'));
+      const call = world.service('post', (kv) => kv);
+      await call(async (kv) => {
+        const compare = isGuarded ? [{ key: 'parcel', version: 1 }] : [];
+        await kv.txn({ compare, success: [{ put: 'parcel', value: parcel('sent') }] });
+      });
+      await world.kv.put('parcel', parcel('lost'));
+      await world.settle();
+      assert.fail('the end');
+    };
+  const freeze = replaying('freeze', 'post: put parcel');
+  const { message } = await failureOf(scenario(false), freeze);
+  expect(message).toMatch(/FREEZES.*"new" → "sent"[^]*wakes up[^]*"lost" → "sent"[^]*Then it sent the request/);
+  expect(message).not.toContain('lock');
+  expect((await failureOf(scenario(true), freeze)).message).toMatch(
+    /retried the call\. Its own request then changed nothing/,
+  );
+});
+
+test('ids that begin with the same time do not look the same', async () => {
+  const ids = ['1', '2'].map((last) => `018bcfe5-6800-7000-8000-00000000000${last}`);
+  expect((await linesAbout(ids)).slice(0, 2)).toEqual(['018bcfe5…0001', '018bcfe5…0002']);
 });

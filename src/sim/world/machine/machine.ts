@@ -512,6 +512,11 @@ export class Machine {
     if (this.process !== undefined) this.process.wallOffsetMs = this.wallOffsetMs;
   }
 
+  /** Takes effect in the running node, from its next tick. Only a node without peers bears a longer interval. */
+  setHeartbeatInterval(heartbeatIntervalMs: number): void {
+    Object.assign(this.config.raft, { heartbeatIntervalMs });
+  }
+
   /** Adds `byUs` of CPU time to each event; 0 restores the normal cost. */
   slowDownCpu(byUs: number): void {
     if (this.process !== undefined) this.process.eventCostUs = this.plan.eventCostUs + byUs;

@@ -2,13 +2,15 @@
 // asynchronous context says which host the running code belongs to, and so whose clock and timers it gets.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { TimerHandle } from '../../../base/env.js';
+import type { Clock, TimerHandle } from '../../../base/env.js';
 import { Prng, randomUint32 } from '../../../base/prng.js';
 import type { VirtualProcess } from '../../../sim/world/machine/process.js';
 import { captureCallSite, formatCallSite, type CallSite } from '../requests/call-sites.js';
+import type { Calendar } from './calendar.js';
 import { lendExitCode, type ExitCode } from './exit-code.js';
+import type { Work } from './work.js';
 
-export interface HostContext {
+export interface HostContext extends Work {
   readonly host: Host;
   /** The user's call that this code works for, if it is a call that sends its requests later. */
   readonly origin?: CallSite | undefined;
@@ -24,6 +26,11 @@ export const hostContext = new AsyncLocalStorage<HostContext | undefined>();
 
 export function currentHost(): Host | undefined {
   return hostContext.getStore()?.host;
+}
+
+export function currentWork(): Work {
+  const { attempt, partner } = hostContext.getStore() ?? {};
+  return { attempt, partner };
 }
 
 export function runOutsideHosts<T>(action: () => T): T {
@@ -52,7 +59,9 @@ export interface HostEvents {
   /** The user's code has passed another event to `process.emit`. Returns whether other hosts listen to it. */
   shareEvent?(event: string, parameters: readonly unknown[]): boolean;
   /** The user's code has set a timer. */
-  onTimerSet(delayMs: number): void;
+  onTimerSet(delayMs: number, isOver: () => boolean): void;
+  /** The user's code has given a timer a delay that Node replaces by a millisecond. */
+  onTimerOverflow?(delayMs: number): void;
   /** The user's code will never return to the event loop. */
   onHang(reason: string): void;
   /** Returns false if Node should print the warning. */
@@ -64,6 +73,7 @@ const clockReadsPerInstantMax = 1_000_000;
 export class Host {
   readonly process: VirtualProcess;
   readonly events: HostEvents;
+  readonly calendar: Calendar;
   readonly random: Prng;
   /** The timers whose number the user's code has taken, and may pass to `clearTimeout`. */
   readonly timersById = new Map<number, { close(): unknown }>();
@@ -71,16 +81,27 @@ export class Host {
   readonly listeners = new EventEmitter().setMaxListeners(0);
   exitCode: ExitCode;
   private keepAliveCount = 0;
+  /** It has a sequence of its own, so that a replay of any release draws the same leading digits. */
+  private readonly lowBits: Prng;
+  private readonly clock: Clock;
   private readonly context: HostContext = { host: this };
   private readonly startVirtualMs: number;
   private clockReadAtMs = 0;
   private clockReadCount = 0;
 
-  constructor(process: VirtualProcess, events: HostEvents) {
+  constructor(process: VirtualProcess, events: HostEvents, calendar: Calendar) {
     this.process = process;
     this.events = events;
-    this.startVirtualMs = process.clock.wallMs() - process.wallOffsetMs;
-    this.random = new Prng(randomUint32(process.entropy));
+    this.calendar = calendar;
+    const skippedBeforeMs = calendar.skippedMs;
+    this.clock = {
+      nowMs: () => process.clock.nowMs() + calendar.skippedMs - skippedBeforeMs,
+      wallMs: () => process.clock.wallMs() + calendar.skippedMs,
+    };
+    this.startVirtualMs = this.clock.wallMs() - process.wallOffsetMs;
+    const seed = randomUint32(process.entropy);
+    this.random = new Prng(seed);
+    this.lowBits = new Prng(~seed);
   }
 
   get name(): string {
@@ -100,6 +121,11 @@ export class Host {
     return this.keepAliveCount > 0;
   }
 
+  /** A uniform number in [0, 1) with all 53 bits. */
+  drawFraction(): number {
+    return this.random.fraction() + (this.lowBits.uint32() >>> 11) / 2 ** 53;
+  }
+
   /** Keeps the process from ending by itself until the returned function is called. */
   keepAlive(): () => void {
     let isReleased = false;
@@ -111,8 +137,8 @@ export class Host {
   }
 
   /** Virtual time stands still while code runs, so only an exception can end a loop that waits for the clock. */
-  readClock(): VirtualProcess['clock'] {
-    const { clock } = this.process;
+  readClock(): Clock {
+    const { clock } = this;
     const nowMs = clock.nowMs();
     this.clockReadCount = nowMs === this.clockReadAtMs ? this.clockReadCount + 1 : 1;
     this.clockReadAtMs = nowMs;
@@ -125,9 +151,9 @@ export class Host {
   }
 
   /** Runs `callback` now, as this host's code. */
-  run(callback: () => void): void {
+  run(callback: () => void, work?: Work): void {
     lendExitCode(this);
-    hostContext.run(this.context, () => {
+    hostContext.run(work === undefined ? this.context : { ...work, host: this }, () => {
       try {
         callback();
       } catch (error) {

@@ -42,9 +42,9 @@ function restore(): void {
   syncBuiltinESMExports();
 }
 
-function replaceFunction({ owner, name, call, promisified }: Replacement): void {
+function replaceFunction({ owner, name, call, promisified, findHost }: Replacement): void {
   const real = Reflect.get(owner, name) as AnyFunction;
-  const replacement = Object.assign(dispatchByHost(real, call), real);
+  const replacement = Object.assign(dispatchByHost(real, call, findHost), real);
   const realPromisified: unknown = Reflect.get(real, promisifySymbol);
   if (promisified !== undefined && typeof realPromisified === 'function') {
     Reflect.set(replacement, promisifySymbol, dispatchByHost(realPromisified as AnyFunction, promisified));
@@ -64,9 +64,9 @@ function replaceGetter({ owner, name, call }: Replacement): void {
   restorers.push(() => restoreProperty(owner, name, original));
 }
 
-function dispatchByHost(real: AnyFunction, virtual: VirtualFunction): AnyFunction {
+function dispatchByHost(real: AnyFunction, virtual: VirtualFunction, findHost?: Replacement['findHost']): AnyFunction {
   return function (this: unknown, ...parameters) {
-    const host = currentHost();
+    const host = findHost?.(parameters) ?? currentHost();
     if (host === undefined) return real.apply(this, parameters);
     return virtual(host, parameters as never, (given = parameters) => Reflect.apply(real, this, given));
   };

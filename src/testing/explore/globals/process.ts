@@ -26,6 +26,9 @@ const endEvents = ['exit', 'beforeExit', 'error'];
 export const signalNumbers: Readonly<Record<string, number | undefined>> =
   process.getBuiltinModule('node:os').constants.signals;
 
+/** Node reports a late handler of a rejection outside the context of its promise. */
+const hostByRejection = new WeakMap<object, Host>();
+
 /** Ends the code that has called `process.exit`, and is what the caller of that code gets. */
 export function exitError(message: string): KvorumError {
   return new KvorumError('UNAVAILABLE', message, { outcome: 'unknown' });
@@ -51,6 +54,12 @@ function forwardToListeners(name: (typeof listenerMethods)[number]): VirtualFunc
 /** In Node, an unhandled error ends the process. Here it must end the instance, and not the test runner. */
 function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: () => unknown): unknown {
   if (event === 'uncaughtExceptionMonitor') return true;
+  if (event === 'rejectionHandled') {
+    if (!host.isDead) host.run(() => void host.listeners.emit(event, ...rest));
+    return true;
+  }
+  if (event === 'unhandledRejection' && typeof rest[1] === 'object' && rest[1] !== null)
+    hostByRejection.set(rest[1], host);
   if (event === 'unhandledRejection' || event === 'uncaughtException') {
     hostContext.run({ host }, () => host.events.onUncaught(rest[0], event, rest[1]));
     return true;
@@ -64,6 +73,10 @@ function emit(host: Host, [event, ...rest]: [string, ...unknown[]], callReal: ()
   const hasListeners = host.listeners.emit(event, ...rest) || host.events.shareEvent?.(event, rest) === true;
   const isPrivate = endEvents.includes(event) && !isRealEvent(host, event);
   return (!isPrivate && runOutsideHosts(callReal)) || hasListeners;
+}
+
+function findRejectingHost([event, promise]: readonly unknown[]): Host | undefined {
+  return event === 'rejectionHandled' ? hostByRejection.get(promise as object) : undefined;
 }
 
 function exit(host: Host, [given]: [ExitCode]): never {
@@ -107,7 +120,7 @@ function emitWarning(host: Host, [warning]: [string | Error], callReal: () => un
 export function processReplacements(): Replacement[] {
   return [
     ...listenerMethods.map((name) => ({ owner: process, name, call: forwardToListeners(name) })),
-    { owner: process, name: 'emit', call: emit },
+    { owner: process, name: 'emit', call: emit, findHost: findRejectingHost },
     ...Object.entries({ exit, abort, kill, _kill, emitWarning })
       .filter(([name]) => name in process)
       .map(([name, call]) => ({

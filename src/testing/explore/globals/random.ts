@@ -44,9 +44,9 @@ function fillResult(host: Host, _parameters: unknown, result: Target): Target {
   return fill(host, [result]);
 }
 
-function drawInteger({ random }: Host, [first, second]: [number, number?]): number {
+function drawInteger(host: Host, [first, second]: [number, number?]): number {
   const [min, end] = second === undefined ? [0, first] : [first, second];
-  return min + Math.floor(random.fraction() * (end - min));
+  return min + Math.floor(host.drawFraction() * (end - min));
 }
 
 function drawKey({ random }: Host, _parameters: unknown, { symmetricKeySize = 0 }: KeyObject): KeyObject {
@@ -96,7 +96,7 @@ export function randomReplacements(): Replacement[] {
     generateKeySync: synchronous(drawKey),
   };
   return [
-    { owner: Math, name: 'random', call: (host) => host.random.fraction() },
+    { owner: Math, name: 'random', call: (host) => host.drawFraction() },
     ...Object.entries(callByName)
       .filter(([name]) => name in crypto)
       .map(([name, call]) => ({ owner: crypto, name, call })),

@@ -1,9 +1,9 @@
 // Node's timer functions in virtual time, for the code of one host.
 
 import { AsyncResource } from 'node:async_hooks';
-import type { TimerHandle } from '../../../base/env.js';
 import { timeoutMsMax } from '../../../wire/limits.js';
-import type { Host } from './host.js';
+import { timerSource } from './calendar.js';
+import { currentHost, currentWork, type Host } from './host.js';
 
 type TimerCallback = (...parameters: unknown[]) => void;
 
@@ -24,7 +24,7 @@ export class VirtualTimer {
   readonly #delayMs: number;
   readonly #callback: () => void;
   readonly #isRepeating: boolean;
-  #handle: TimerHandle;
+  #cancel: (() => void) | undefined;
   #id: number | undefined;
   #isClosed = false;
   #isPending = false;
@@ -36,16 +36,22 @@ export class VirtualTimer {
     this.#delayMs = delayMs;
     // As in Node, the callback runs in the asynchronous context that has set the timer.
     const resource = new AsyncResource('VirtualTimer', { requireManualDestroy: true });
-    this.#callback = () => resource.runInAsyncScope(() => host.run(() => callback.apply(this, parameters)));
+    const work = currentWork();
+    this.#callback = () => resource.runInAsyncScope(() => host.run(() => callback.apply(this, parameters), work));
     this.#isRepeating = isRepeating;
-    host.events.onTimerSet(delayMs);
+    host.events.onTimerSet(delayMs, () => !this.#isPending);
     this.refresh();
   }
 
   refresh(): this {
     if (this.#isClosed) return this;
-    this.#host.clearTimer(this.#handle);
-    this.#handle = this.#host.setTimer(this.#delayMs, () => {
+    const [host, delayMs] = [this.#host, this.#delayMs];
+    const set = (leftMs: number, onDue: () => void): (() => void) => {
+      const handle = host.setTimer(leftMs, onDue);
+      return () => host.clearTimer(handle);
+    };
+    this.#cancel?.();
+    this.#cancel = host.calendar.setTimer({ delayMs, source: timerSource(delayMs), host }, set, () => {
       if (this.#isRepeating) this.refresh();
       else this.#update(false, this.#hasRef);
       this.#callback();
@@ -55,7 +61,7 @@ export class VirtualTimer {
 
   close(): this {
     this.#isClosed = true;
-    this.#host.clearTimer(this.#handle);
+    this.#cancel?.();
     if (this.#id !== undefined) this.#host.timersById.delete(this.#id);
     return this.#update(false, this.#hasRef);
   }
@@ -94,6 +100,7 @@ export class VirtualTimer {
 /** Node's rule for the delay of a timer. */
 export function toDelayMs(given: unknown): number {
   const delayMs = Number(given);
+  if (delayMs > timeoutMsMax && delayMs < Infinity) currentHost()?.events.onTimerOverflow?.(delayMs);
   return delayMs >= 1 && delayMs <= timeoutMsMax ? Math.trunc(delayMs) : 1;
 }
 

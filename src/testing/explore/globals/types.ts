@@ -12,6 +12,8 @@ export interface Replacement {
   readonly owner: object;
   readonly name: string;
   readonly call: VirtualFunction;
+  /** Finds the host for a call that Node makes outside of any. */
+  readonly findHost?: (parameters: readonly unknown[]) => Host | undefined;
   /** Whether `call` takes the place of the property's getter. */
   readonly isGetter?: boolean;
   /** What `util.promisify` makes of it. */

@@ -10,7 +10,7 @@ import type { RunOutcome } from '../run/run.js';
 import type { RunEnd } from '../run/stage.js';
 import type { ExploreFault } from '../types.js';
 import { errorSignature, fullMessage, isError, withMessage } from './errors.js';
-import { explainFaults } from './fault-words.js';
+import { explainFaults } from './effects.js';
 import { tellStory } from './story.js';
 import { adviseOnRealWork, describeLikelyCauses, describeRealWork } from './surroundings.js';
 
@@ -38,7 +38,7 @@ export function bugError(outcome: RunOutcome, { isFull, suspects }: ReportOption
     isFull,
     `${subject} ${end.type === 'hung' ? 'hangs' : 'fails'} with ${countOf(firedFaults.length, 'fault')}`,
     [
-      ...explainFaults(firedFaults, plan),
+      ...explainFaults(outcome),
       ...warnOfSlowRecovery(outcome),
       ...(suspects.length > 0 ? [`${describeRealWork(suspects)}, so that may be the cause.`] : []),
       describeRepeat(plan),

@@ -1,7 +1,8 @@
-// Chooses the lines of a story that fit on one screen: first the faults, then the reads and writes of the keys that the
-// failure involves, and last the bookkeeping of the kit.
+// Chooses the lines of a story that fit on one screen: first the faults and the course of the calls that they hit, then the
+// reads and writes of the keys that the failure involves, and last the bookkeeping of the kit.
 
 import type { ByteString } from '../../../base/bytes.js';
+import { scenarioName } from '../globals/host.js';
 import { shortenIds } from '../requests/shorten.js';
 import { formatKey, maskIds } from '../requests/steps.js';
 import type { RunEvent } from '../run/events.js';
@@ -17,10 +18,14 @@ export interface RankedLine {
 }
 
 const linesMax = 24;
+const essentialWeight = 100;
+/** How many lines of each essential sort are kept at each end of a long series. */
+const essentialsPerEndMax = 2;
 /** Clues that point to more keys than this count for less. */
 const keysPerClueMax = 4;
 /** The requests that an instance has made this shortly before a write probably gave it its data. */
 const sourceMsMax = 90;
+const nearMs = 1_000;
 const sourceLinesMax = 20;
 const commonWords = new Set(
   (
@@ -50,6 +55,7 @@ export function chooseLines<Line extends RankedLine>(lines: readonly Line[], err
   const faultClues = toWords(faults.map(({ text }) => text.replace(/^[^:]*: \w+/, '')).join(' '));
   const errorClues = toWords(errorText);
   const involvementByKey = findInvolvedKeys(lines, faults, errorClues);
+  const essentials = findEssentials(lines, faults);
   const countByShape = new Map<string, number>();
   const scored = lines.map((line, index) => {
     const words = wordsByLine[index] ?? new Set();
@@ -59,13 +65,50 @@ export function chooseLines<Line extends RankedLine>(lines: readonly Line[], err
     const repeats = countByShape.get(shape) ?? 0;
     countByShape.set(shape, repeats + 1);
     const context = 10 * involvement + related + closeness(line, index, faults, lines);
-    return { line, index, score: line.weight + context - 2 * Math.max(0, repeats - 1) };
+    return {
+      line,
+      index,
+      score: line.weight + (essentials.has(line) ? essentialWeight : 0) + context - 2 * Math.max(0, repeats - 1),
+    };
   });
   return scored
     .sort((a, b) => b.score - a.score || a.index - b.index)
     .slice(0, linesMax)
     .sort((a, b) => a.index - b.index)
     .map(({ line }) => line);
+}
+
+/**
+ * The lines without which a fault cannot be understood: how its call began, was retried and ended, and the calls to partners
+ * around it. Those have no keys that could show their relevance.
+ */
+function findEssentials(lines: readonly RankedLine[], faults: readonly RankedLine[]): Set<RankedLine> {
+  const methodOf = ({ event }: RankedLine): string | undefined =>
+    'recorded' in event && event.recorded?.role === 'call' ? event.recorded.steps[0]?.verb : undefined;
+  const series = faults.flatMap((fault) => {
+    const { attempt, hostName, atMs } = fault.event;
+    const isNear = ({ event }: RankedLine): boolean =>
+      attempt === undefined
+        ? event.attempt === undefined && event.hostName === hostName && Math.abs(event.atMs - atMs) < nearMs
+        : [attempt.call.id, `${attempt.call.id}/again`].includes(event.attempt?.call.id ?? '');
+    const near = lines.filter(isNear);
+    const course = near.filter(({ event }) => ['call', 'retry', 'response', 'note'].includes(event.type));
+    // Background work is taken over by another instance, so any later call of the same method may be its retry.
+    const methods = new Set(near.map(methodOf));
+    const later = attempt === undefined ? lines.slice(lines.indexOf(fault)) : [];
+    const partnerCalls = [...new Set([...near, ...later])].filter(
+      (line) => methodOf(line) !== undefined && methods.has(methodOf(line)),
+    );
+    return [
+      ...Map.groupBy(course, ({ event }) => event.type).values(),
+      ...Map.groupBy(partnerCalls, methodOf).values(),
+    ];
+  });
+  // The assertion usually checks what was read last.
+  series.push(lines.filter(({ event }) => event.type === 'result' && event.hostName === scenarioName).slice(-1));
+  return new Set(
+    series.flatMap((some) => [...some.slice(0, essentialsPerEndMax), ...some.slice(-essentialsPerEndMax)]),
+  );
 }
 
 /**

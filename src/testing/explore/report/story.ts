@@ -2,9 +2,10 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { escapeControls } from '../../../base/escapes.js';
-import { strikesAfterResult } from '../plan.js';
+import { strikesAfterResult, type RunPlan } from '../plan.js';
 import { formatCallSite, type CallSite } from '../requests/call-sites.js';
-import { shorten, shortenIds } from '../requests/shorten.js';
+import { ReplacedValues, type ValuesByKey } from '../requests/replaced-values.js';
+import { shorten, shortenAmong, shortenIds } from '../requests/shorten.js';
 import type { Step } from '../requests/steps.js';
 import { RequestWords } from '../requests/words.js';
 import { hasTakenEffect, type RecordedRequest, type RunEvent } from '../run/events.js';
@@ -18,45 +19,78 @@ interface Line extends RankedLine {
   readonly isIdempotent?: boolean;
 }
 
+interface Teller {
+  readonly plan: RunPlan;
+  readonly words: RequestWords;
+  readonly replaced: ReplacedValues;
+}
+
 const textLengthMax = 150;
 const weights = {
   fault: 1_000,
   deadLetter: 24,
   turn: 9,
+  retry: 9,
   note: 8,
   failure: 6,
   write: 6,
   read: 4,
   watch: 2,
   kit: 2,
+  call: 1,
+  response: 1,
   detail: 1,
 } as const;
 
 /** `errorText` is the error's message, with the values that it compared. Without `isFull`, the story fits on one screen. */
 export function tellStory(outcome: RunOutcome, errorText: string, isFull: boolean): string[] {
-  const words = new RequestWords(outcome.log, isFull);
-  const allLines = outcome.log.events.flatMap((event) => toLine(event, outcome, words) ?? []);
+  const { log, plan } = outcome;
+  const teller = { plan, words: new RequestWords(log, isFull), replaced: new ReplacedValues(log.events) };
+  const allLines = log.events.flatMap((event) => toLine(event, teller) ?? []);
   const lines = isFull ? allLines : dropRepetitions(allLines);
   const shown = isFull ? lines : chooseLines(lines, errorText);
-  const nameWidth = Math.max(...new Set(shown.map(({ event }) => event.hostName.length)));
-  const texts = shown.map(({ event, text, callSite }) => {
-    const time = `${(event.atMs / 1_000).toFixed(3).padStart(8)} s`;
+  const hasSeveralCalls = log.events.some(({ attempt }) => (attempt?.call.number ?? 0) > 1);
+  const times = align(
+    shown.map(({ event }) => (event.atMs / 1_000).toFixed(3).padStart(8)),
+    'padStart',
+  );
+  const calls = align(
+    shown.map(({ event: { attempt } }) => (attempt && hasSeveralCalls ? `call ${attempt.call.number}  ` : '')),
+    'padEnd',
+  );
+  const names = align(
+    shown.map(({ event }) => event.hostName),
+    'padEnd',
+  );
+  const freeTexts = shown.map(({ event, text }) => ('text' in event ? shortenIds(escapeControls(text)) : ''));
+  const texts = shown.map(({ event, text, callSite }, at) => {
     const source = callSite === undefined ? '' : `  (${formatCallSite(callSite)})`;
     // The parts of a request have been shortened already, each where it matters least.
-    const body = shorten(shortenIds(escapeControls(text)), 'text' in event && !isFull ? textLengthMax : Infinity);
-    return `${event.type === 'fault' ? '!' : ' '}${time}  ${event.hostName.padEnd(nameWidth)}  ${body}${source}`;
+    const body = shortenAmong(
+      shortenIds(escapeControls(text)),
+      freeTexts,
+      'text' in event && !isFull ? textLengthMax : Infinity,
+    );
+    return `${event.type === 'fault' ? '!' : ' '}${times[at]} s  ${calls[at]}${names[at]}  ${body}${source}`;
   });
   const hiddenCount = lines.length - shown.length;
   if (hiddenCount === 0) return texts;
   return [...texts, `  (${hiddenCount} less related lines are left out; the option fullStory: true shows them)`];
 }
 
-function toLine(event: RunEvent, { plan }: RunOutcome, words: RequestWords): Line | undefined {
+function align(texts: readonly string[], pad: 'padStart' | 'padEnd'): string[] {
+  const width = Math.max(...new Set(texts.map(({ length }) => length)));
+  return texts.map((text) => text[pad](width));
+}
+
+function toLine(event: RunEvent, { plan, words, replaced }: Teller): Line | undefined {
   switch (event.type) {
     case 'fault': {
       const { recorded, fault } = event;
       if (recorded === undefined) return { event, text: describeFault(fault, plan), weight: weights.fault };
-      const request = words.describeRequest(recorded) || 'a write of the kit';
+      const request =
+        words.describeRequest(recorded, replaced.find(recorded, event.atMs, strikesAfterResult(fault))) ||
+        'a write of the kit';
       const result = strikesAfterResult(fault) ? ` → ${words.describeResult(recorded)}` : '';
       return {
         event,
@@ -69,8 +103,16 @@ function toLine(event: RunEvent, { plan }: RunOutcome, words: RequestWords): Lin
     case 'result': {
       const { fault } = event.recorded;
       if (fault !== undefined && strikesAfterResult(fault)) return undefined;
-      const line = toResultLine(event, event.recorded, words);
+      const line = toResultLine(event, event.recorded, words, replaced.find(event.recorded, event.atMs, true));
       return line !== undefined && fault !== undefined ? { ...line, weight: weights.fault, isIdempotent: false } : line;
+    }
+    case 'partnerFailure': {
+      const { recorded } = event;
+      const request =
+        recorded.fault === undefined ? words.describeRequest(recorded) : recorded.steps[0]?.verb.replace('call ', '');
+      const failure = shorten(recorded.partnerFailure ?? '', textLengthMax);
+      const text = recorded.fault === undefined ? `${request} → ${failure}` : `gets from ${request}: ${failure}`;
+      return { event, text, callSite: recorded.callSite, weight: weights.turn };
     }
     case 'watch': {
       if (event.isResync)
@@ -80,6 +122,9 @@ function toLine(event: RunEvent, { plan }: RunOutcome, words: RequestWords): Lin
       return ownSteps.length === 0 ? undefined : { event, text, weight: weights.watch };
     }
     case 'note':
+    case 'call':
+    case 'retry':
+    case 'response':
     case 'turn':
     case 'detail':
       return {
@@ -87,7 +132,7 @@ function toLine(event: RunEvent, { plan }: RunOutcome, words: RequestWords): Lin
         text: event.text,
         callSite: event.callSite,
         weight: weights[event.type],
-        isIdempotent: event.type === 'turn',
+        isIdempotent: event.type === 'turn' || event.type === 'retry',
       };
   }
 }
@@ -96,10 +141,15 @@ function listOwnKeys(steps: readonly Step[], words: RequestWords): ByteString[] 
   return words.listOwnSteps(steps).map(({ key }) => key);
 }
 
-function toResultLine(event: RunEvent, recorded: RecordedRequest, words: RequestWords): Line | undefined {
+function toResultLine(
+  event: RunEvent,
+  recorded: RecordedRequest,
+  words: RequestWords,
+  replaced: ValuesByKey,
+): Line | undefined {
   const { role, result, callSite, steps } = recorded;
   const { names } = words;
-  const request = words.describeRequest(recorded);
+  const request = words.describeRequest(recorded, replaced);
   const isKitRead = role === 'read' && callSite?.isThroughKit !== false && steps.some((step) => names.name(step));
   const [first] = steps;
   const isLocksLease = first?.verb === 'take a lease' && names.name(first) !== undefined && !(result instanceof Error);
@@ -120,7 +170,7 @@ function toResultLine(event: RunEvent, recorded: RecordedRequest, words: Request
 function dropRepetitions(lines: readonly Line[]): Line[] {
   const recentTextsByHost = new Map<string, string[]>();
   return lines.filter(({ event, text: body, callSite, isIdempotent }) => {
-    const text = `${body} ${callSite?.lines.join() ?? ''}`;
+    const text = `${event.attempt?.call.number} ${body} ${callSite?.lines.join() ?? ''}`;
     const recent = recentTextsByHost.get(event.hostName) ?? [];
     if (isIdempotent === true && recent.includes(text)) return false;
     recentTextsByHost.set(event.hostName, isIdempotent === true ? [...recent.slice(-3), text] : []);

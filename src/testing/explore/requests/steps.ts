@@ -17,8 +17,8 @@ export interface Step {
   readonly leaseId?: number | undefined;
 }
 
-/** A renewal is a write too, but it says only that its instance holds a lease. A call goes to a partner. */
-export type RequestRole = 'write' | 'read' | 'renewal' | 'call';
+/** A renewal is a write too, but it says only that its instance holds a lease. A call goes to a partner, and a webhook comes from one. */
+export type RequestRole = 'write' | 'read' | 'renewal' | 'call' | 'webhook';
 
 /** Whether requests of this role are meant to change something. */
 export function isAction(role: RequestRole): boolean {

@@ -2,7 +2,7 @@
 
 import { asBuffer, type ByteString } from '../../../base/bytes.js';
 import { escapeControls, tryDecodeUtf8 } from '../../../base/escapes.js';
-import { shorten, shortenIds } from './shorten.js';
+import { excerpt, shorten, shortenIds } from './shorten.js';
 
 /** The leaves of a JSON value as text, by their path. */
 type Fields = ReadonlyMap<string, string>;
@@ -18,8 +18,6 @@ export const fullValueLengthMax = 2_000;
 const fieldLengthMax = 28;
 const fieldsShownMax = 4;
 const depthMax = 6;
-/** How much of a text is shown before its first difference. */
-const contextLength = 10;
 
 export class ValueWords {
   private readonly isFull: boolean;
@@ -74,7 +72,11 @@ export class ValueWords {
     const parts = paths.slice(0, fieldsShownMax).map((path) => {
       const [now = 'none', earlier = 'none'] = [fields.get(path), before?.get(path)];
       const change = changed.length > 0 ? `${excerpt(earlier, now, fieldLengthMax)} → ` : '';
-      return `${shorten(path, valueLengthMax)}: ${change}${excerpt(now, before?.get(path), fieldLengthMax)}`;
+      const others = [replaced, ...(this.valuesByKey.get(key)?.values() ?? [])].map((other) =>
+        other?.fields?.get(path),
+      );
+      const other = others.find((candidate) => candidate !== undefined && candidate !== now);
+      return `${shorten(path, valueLengthMax)}: ${change}${excerpt(now, other, fieldLengthMax)}`;
     });
     const hiddenCount = changed.length - fieldsShownMax;
     return escapeControls(`{${parts.join(', ')}, ${hiddenCount > 0 ? `${hiddenCount} more changes` : '…'}}`);
@@ -92,16 +94,6 @@ export class ValueWords {
 function listChangedPaths(versions: readonly Fields[]): string[] {
   const paths = new Set(versions.flatMap((fields) => [...fields.keys()]));
   return [...paths].filter((path) => versions.some((fields) => fields.get(path) !== versions[0]?.get(path)));
-}
-
-/** Shortens a text so that its first difference from `other` stays visible. */
-function excerpt(text: string, other: string | undefined, lengthMax: number): string {
-  if (text.length <= lengthMax || other === undefined || other === text) return shorten(text, lengthMax);
-  let commonLength = 0;
-  while (text[commonLength] === other[commonLength]) commonLength++;
-  const start = Math.max(0, commonLength - contextLength);
-  const end = start + lengthMax;
-  return `${start > 0 ? '…' : ''}${text.slice(start, end)}${end < text.length ? '…' : ''}`;
 }
 
 function toFields(text: string | undefined): Fields | undefined {

@@ -1,18 +1,21 @@
 // Describes requests and their results for a story.
 
 import { inspect } from 'node:util';
-import type { ByteString } from '../../../base/bytes.js';
 import { KvorumError } from '../../../base/errors.js';
-import { tryDecodeUtf8 } from '../../../base/escapes.js';
 import type { KeyRecord } from '../../../kv/commands.js';
-import { hasTakenEffect, type RecordedRequest, type RunLog } from '../run/events.js';
+import type { RecordedRequest, RunLog } from '../run/events.js';
 import { KeyNames } from './key-names.js';
-import { shorten } from './shorten.js';
+import type { ValuesByKey } from './replaced-values.js';
+import { shorten, shortenAmong, shortenIds } from './shorten.js';
 import { formatKey, hasSkippedAllWrites, hasSucceeded, type Step } from './steps.js';
 import { fullValueLengthMax, ValueWords } from './value-words.js';
 
 const stepsShownMax = 3;
 const keyLengthMax = 100;
+const argumentsLengthMax = 90;
+const resultLengthMax = 48;
+/** With how many others a text is compared, to find the part that sets it apart. */
+export const comparedMax = 100;
 
 export function learnKeyNames(requests: readonly RecordedRequest[]): KeyNames {
   const names = new KeyNames();
@@ -25,25 +28,24 @@ export class RequestWords {
   readonly names: KeyNames;
   private readonly values: ValueWords;
   private readonly stepsShownMax: number;
-  private readonly replacedByStep = new Map<Step, Uint8Array | undefined>();
+  private readonly lengthFactor: number;
+  private readonly keys: readonly string[];
+  private readonly callsByMethod: ReadonlyMap<string | undefined, readonly RecordedRequest[]>;
 
   /** With `isFull`, it leaves out no step, and shortens only huge values. */
-  constructor({ requests, events }: RunLog, isFull: boolean) {
+  constructor({ requests }: RunLog, isFull: boolean) {
     this.names = learnKeyNames(requests);
     this.values = new ValueWords(isFull);
     this.stepsShownMax = isFull ? Infinity : stepsShownMax;
-    const storedByKey = new Map<ByteString, Uint8Array | undefined>();
-    for (const event of events) {
-      if (!('recorded' in event) || event.recorded === undefined) continue;
-      const { recorded } = event;
-      const isResult = event.type === 'result';
-      for (const step of this.listOwnSteps(recorded.steps)) {
-        if (isResult || !this.replacedByStep.has(step)) this.replacedByStep.set(step, storedByKey.get(step.key));
-        const value = step.verb === 'put' ? step.value : undefined;
-        if (value !== undefined) this.values.learn(step.key, value);
-        if (isResult && hasTakenEffect(recorded) && step.verb !== 'set the TTL of') storedByKey.set(step.key, value);
-      }
-    }
+    this.lengthFactor = isFull ? Math.ceil(fullValueLengthMax / resultLengthMax) : 1;
+    const steps = requests.flatMap((recorded) => this.listOwnSteps(recorded.steps));
+    for (const { verb, key, value } of steps) if (verb === 'put' && value !== undefined) this.values.learn(key, value);
+    const keys = new Set(steps.map(({ key }) => formatKey(key)).filter((key) => key.length > keyLengthMax));
+    this.keys = [...keys].slice(0, comparedMax);
+    this.callsByMethod = Map.groupBy(
+      requests.filter(({ role }) => role === 'call'),
+      ({ steps: [first] }) => first?.verb,
+    );
   }
 
   /** The steps on the user's own keys. */
@@ -52,25 +54,34 @@ export class RequestWords {
   }
 
   /** Empty if all steps are the bookkeeping of the kit. If there are too many, the user's own keys are kept. */
-  describeSteps(steps: readonly Step[]): string {
+  describeSteps(steps: readonly Step[], replaced?: ValuesByKey): string {
     const visible = steps.filter((step) => this.names.name(step)?.text !== '');
     const kept = new Set([...new Set([...this.listOwnSteps(visible), ...visible])].slice(0, this.stepsShownMax));
-    const texts = visible.filter((step) => kept.has(step)).map((step) => this.describeStep(step));
+    const texts = visible.filter((step) => kept.has(step)).map((step) => this.describeStep(step, replaced));
     const hiddenCount = visible.length - kept.size;
     return [...texts, ...(hiddenCount > 0 ? [`${hiddenCount} more`] : [])].join(', ');
   }
 
-  describeRequest({ steps, request }: RecordedRequest): string {
+  describeRequest(recorded: RecordedRequest, replaced?: ValuesByKey): string {
+    const { steps, request, role } = recorded;
+    if (role === 'webhook') return steps[0]?.verb ?? '';
     if (request === undefined)
-      return steps.map(({ verb, value }) => `${verb}(${value && tryDecodeUtf8(value)})`).join();
-    const text = this.describeSteps(steps);
+      return `${steps[0]?.verb}(${this.describeCall(recorded, 'partnerArguments', argumentsLengthMax)})`;
+    const text = this.describeSteps(steps, replaced);
     const isGuarded = steps[0]?.key !== '' && 'guard' in request && request.guard !== undefined;
     return isGuarded && text !== '' ? `${text} (guarded)` : text;
   }
 
   /** `undefined` if the request has no result yet. */
-  describeResult({ request, role, steps, result, partnerResult }: RecordedRequest): string | undefined {
-    if (request === undefined || result === undefined) return partnerResult;
+  describeResult(recorded: RecordedRequest): string | undefined {
+    const { request, role, steps, result, partnerResult } = recorded;
+    if (request === undefined)
+      return this.describeCall(
+        recorded,
+        'partnerResult',
+        partnerResult?.startsWith('the error') ? argumentsLengthMax : resultLengthMax,
+      );
+    if (result === undefined) return undefined;
     if (result instanceof KvorumError)
       return role === 'read' ? result.code : `${result.code}, outcome ${result.outcome}`;
     if (role !== 'read') {
@@ -91,13 +102,24 @@ export class RequestWords {
       .join(', ');
   }
 
-  private describeStep(step: Step): string {
+  private describeCall(
+    recorded: RecordedRequest,
+    part: 'partnerArguments' | 'partnerResult',
+    lengthMax: number,
+  ): string {
+    const calls = this.callsByMethod.get(recorded.steps[0]?.verb) ?? [];
+    const others = calls.slice(0, comparedMax).map((call) => shortenIds(call[part] ?? ''));
+    return shortenAmong(shortenIds(recorded[part] ?? ''), others, lengthMax * this.lengthFactor);
+  }
+
+  private describeStep(step: Step, replaced: ValuesByKey | undefined): string {
     const { verb, key, value } = step;
     const name = this.names.name(step);
     if (name !== undefined) return name.text;
-    const target = key === '' ? verb : `${verb} ${shorten(formatKey(key), keyLengthMax)}`;
+    const target =
+      key === '' ? verb : `${verb} ${shortenAmong(formatKey(key), this.keys, keyLengthMax * this.lengthFactor)}`;
     if (value === undefined) return target;
-    const words = this.values.describe(key, value, verb === 'put' ? this.replacedByStep.get(step) : undefined);
+    const words = this.values.describe(key, value, verb === 'put' ? replaced?.get(key) : undefined);
     return `${target} ${verb === 'increment' ? 'by' : '='} ${words}`;
   }
 
@@ -110,10 +132,11 @@ export class RequestWords {
 export function describeResponse(value: unknown): string {
   const isObject = typeof value === 'object' && value !== null;
   if (isObject && 'statusCode' in value) return `responds with status ${String(value.statusCode)}`;
+  if (value instanceof Response) return `responds with status ${value.status}`;
   const isPlain = isObject && (Array.isArray(value) || value.constructor?.name === 'Object');
   const isOpaque = isObject && (!isPlain || Object.values(value).some((field) => typeof field === 'function'));
   if (value === undefined || isOpaque) return 'responds';
-  return `responds with ${shorten(inspect(value, { breakLength: Infinity, compact: true, depth: 1 }), fullValueLengthMax)}`;
+  return `responds with ${shorten(inspect(value, { breakLength: Infinity, compact: true, depth: 4 }), fullValueLengthMax)}`;
 }
 
 function describeRecords(records: readonly KeyRecord[]): string {

@@ -3,7 +3,6 @@
 
 import type { ByteString } from '../../../base/bytes.js';
 import { KvorumClient } from '../../../client/client.js';
-import type { ClientClock } from '../../../client/runtime/clock-types.js';
 import { ClientEngine } from '../../../client/engine/engine.js';
 import type { ClientEnv } from '../../../client/engine/env.js';
 import type { PendingRequest } from '../../../client/engine/pending-request.js';
@@ -12,7 +11,7 @@ import type { StreamHandle, StreamReader, StreamRequest } from '../../../client/
 import type { KeySpan } from '../../../kv/commands.js';
 import { decodeWatchFrames, decodeWatchRequest, watchTopic } from '../../../wire/clients/watches.js';
 import { currentHost, findCallSite, hostContext, type Host } from '../globals/host.js';
-import { captureCallSite } from '../requests/call-sites.js';
+import { createHostClock } from './clock.js';
 import type { Stage } from './stage.js';
 
 /** A request that the engine has not seen yet. */
@@ -40,6 +39,8 @@ const multiStepMethods = [
   'withLock',
   'lead',
 ] as const;
+
+export const compactedWatchText = 'its watch fails with COMPACTED';
 
 type Method = (...parameters: unknown[]) => unknown;
 
@@ -126,6 +127,7 @@ export class ExploreEngine extends ClientEngine {
         }),
       onEnd: (error) => {
         this.watchedRanges.delete(ranges);
+        if (error?.code === 'COMPACTED') this.stage.log.add(this.host.name, { type: 'turn', text: compactedWatchText });
         this.whenAwake(() => reader.onEnd(error));
       },
     });
@@ -181,33 +183,10 @@ export class ExploreEngine extends ClientEngine {
   }
 }
 
-/** Reports the timers that the user's code sets on `kv.clock`. Those of the kit are no limits that an outage must outlast. */
-function observeClock(stage: Stage, host: Host, clock: ClientClock): ClientClock {
-  const observe = (delayMs: number): void => {
-    const mayMatter = delayMs >= 1_000 && (delayMs >= 60_000 || stage.durations.isLongestTimer(delayMs));
-    if (mayMatter && captureCallSite(false)?.isThroughKit === false) (currentHost() ?? host).events.onTimerSet(delayMs);
-  };
-  return {
-    ...clock,
-    wallMs: () => {
-      // The kit reads the clock while its caller is still on the stack.
-      if (stage.mode.isForStory && hostContext.getStore()?.kitCall !== undefined) findCallSite(true);
-      return clock.wallMs();
-    },
-    sleep: (delayMs, options) => {
-      observe(delayMs);
-      return clock.sleep(delayMs, options);
-    },
-    setTimer: (delayMs, callback) => {
-      observe(delayMs);
-      return clock.setTimer(delayMs, callback);
-    },
-  };
-}
-
 export function createClient(stage: Stage, engine: ExploreEngine, timeoutMs: number): KvorumClient {
   const client = new KvorumClient(engine, timeoutMs, (done) => done(), engine, undefined, false);
-  Object.defineProperty(client, 'clock', { value: observeClock(stage, engine.host, client.clock) });
+  Object.defineProperty(client, 'clock', { value: createHostClock(stage, engine) });
+  stage.clients.push(client);
   for (const name of multiStepMethods) {
     const method = (client[name] as Method).bind(client);
     const value: Method = (...parameters) => {

@@ -1,13 +1,16 @@
 // The simulated cluster of one run, and the loop that runs its events.
 
+import { AsyncResource } from 'node:async_hooks';
 import { assert, assertDefined } from '../../../base/assert.js';
 import type { ClientEnv, ClientNetworkHandler } from '../../../client/engine/env.js';
+import { defaultNodeConfig } from '../../../server/config/node-config.js';
 import { firstClientOrdinal, World } from '../../../sim/run/world.js';
 import { violationError } from '../../cluster/check.js';
 import { faultFreePlan } from '../../cluster/plan.js';
 import { formatRepeatOptions } from '../../cluster/repeat-options.js';
 import { createClientProcess } from '../../../sim/world/client.js';
 import type { Machine } from '../../../sim/world/machine/machine.js';
+import { Calendar } from '../globals/calendar.js';
 import { reclaimExitCode } from '../globals/exit-code.js';
 import { Host, type HostEvents } from '../globals/host.js';
 import { startMsOf, type RunPlan } from '../plan.js';
@@ -18,26 +21,41 @@ const realSetImmediate = globalThis.setImmediate;
 const bootstrapUsMax = 30_000_000;
 /** The one-way delay between a host and the nodes that it is not next to. */
 const distantLatencyUs = 400;
+/** The node's cluster time follows its clock only in steps of up to 500 ms. */
+const rareTickMs = 450;
 
 export type Route = readonly [from: string, to: string];
 
 /**
- * Resolves after all promise callbacks that are ready have run. Node runs the second immediate as soon as the callbacks
- * of the first are done, so no other code sees the exit code that a host has borrowed in between.
+ * Runs `action` in a callback of its own, as Node runs a timer, and resolves after its ticks and promise callbacks. Node
+ * runs the second immediate as soon as those are done, so no other code sees the exit code that a host has borrowed.
  */
-export function nextRealTick(): Promise<void> {
-  return new Promise((resolve) => {
-    realSetImmediate(resolve);
-    realSetImmediate(reclaimExitCode);
+export function runInRealTick(action?: () => void): Promise<void> {
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  realSetImmediate(() => {
+    try {
+      // An asynchronous context that the user's code enters must not reach other hosts.
+      if (action !== undefined)
+        new AsyncResource('ExploreTick', { requireManualDestroy: true }).runInAsyncScope(action);
+    } catch (error) {
+      reject(error);
+    }
   });
+  realSetImmediate(() => {
+    reclaimExitCode();
+    resolve();
+  });
+  return promise;
 }
 
 export class Cluster {
   readonly world: World;
+  readonly calendar = new Calendar(() => this.nowMs);
   /** The nodes that were followers when the scenario began. */
   readonly followers: readonly string[];
   private readonly startUs: number;
   private readonly startDateMs: number;
+  private hasFewTicks = false;
 
   /** Returns once all nodes know the leader. */
   constructor(run: RunPlan) {
@@ -53,9 +71,14 @@ export class Cluster {
     this.startUs = scheduler.nowUs;
   }
 
-  /** Virtual milliseconds since the scenario began. */
+  /** Simulated milliseconds since the scenario began, without those that were skipped. */
   get nowMs(): number {
     return (this.world.scheduler.nowUs - this.startUs) / 1_000;
+  }
+
+  /** The date that the services see, in Unix milliseconds. */
+  get wallMs(): number {
+    return this.startDateMs + this.world.scheduler.nowUs / 1_000 + this.calendar.skippedMs;
   }
 
   get leader(): Machine | undefined {
@@ -64,6 +87,14 @@ export class Cluster {
 
   get nodeNames(): string[] {
     return this.world.machines.map(({ name }) => name);
+  }
+
+  /** The ticks of a single node are most of what an outage costs. With fewer, a lease expires up to 0.45 s late. */
+  setFewTicks(hasFewTicks: boolean): void {
+    const [machine, peer] = this.world.machines;
+    if (hasFewTicks === this.hasFewTicks || peer !== undefined) return;
+    this.hasFewTicks = hasFewTicks;
+    machine?.setHeartbeatInterval(hasFewTicks ? rareTickMs : defaultNodeConfig.raft.heartbeatIntervalMs);
   }
 
   /** Runs events up to the next one that may have run the user's code. Returns false if none is due by `untilMs`. */
@@ -100,7 +131,7 @@ export class Cluster {
       () => hostHandler,
     );
     process.wallOffsetMs = this.startDateMs;
-    const host = new Host(process, events);
+    const host = new Host(process, events, this.calendar);
     const timers: ClientEnv['timers'] = {
       set: (delayMs, callback) => host.setTimer(delayMs, callback),
       clear: (handle) => host.clearTimer(handle),

@@ -4,7 +4,7 @@ import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
 import { outageMsMax, outlastedMsMax } from '../plan.js';
 
 /** The time for the other instances to act after a TTL or a timeout has passed. */
-const reactionMs = 5_000;
+export const reactionMs = 5_000;
 /** The TTL of a key is rounded up by as much as this factor. */
 const ttlRounding = 1.06;
 

@@ -1,13 +1,14 @@
 // What a run records for the search and for its story.
 
-import type { KvorumError } from '../../../base/errors.js';
+import { KvorumError } from '../../../base/errors.js';
 import type { EngineRequest, EngineResult } from '../../../client/engine/requests.js';
 import type { CallSite } from '../requests/call-sites.js';
-import { hasSucceeded, type RequestSteps, type Step } from '../requests/steps.js';
+import { hasSkippedAllWrites, hasSucceeded, type RequestSteps, type Step } from '../requests/steps.js';
 import type { ExploreFault } from '../types.js';
+import type { Attempt } from '../globals/work.js';
 
 export interface RecordedRequest extends RequestSteps {
-  /** `undefined` for a call to a partner. */
+  /** `undefined` for a call to a partner, and for a webhook. */
   readonly request: EngineRequest | undefined;
   readonly hostName: string;
   /** `undefined` for the scenario's own client. */
@@ -15,11 +16,18 @@ export interface RecordedRequest extends RequestSteps {
   readonly address: string;
   /** Counts the requests with this address, from 1. */
   readonly nth: number;
+  /** `undefined` for background work. */
+  readonly attempt: Attempt | undefined;
+  /** Counts them within the attempt, or in the background. */
+  readonly nthInWork: number;
+  /** In simulated time, without skips. */
+  readonly sentAtMs: number;
+  endedAtMs?: number;
   readonly callSite: CallSite | undefined;
   readonly firedFaultCount: number;
-  /** Whether the sender, and whether another instance, was watching a key that it writes. */
-  readonly isWatchedBySender: boolean;
-  readonly isWatchedByOthers: boolean;
+  /** Those of the keys that it writes that the sender, and that other instances, were watching. */
+  readonly keysWatchedBySender: readonly string[];
+  readonly keysWatchedByOthers: readonly string[];
   /** Whether the sender's latest batch of a watch was a resync that replaced something. */
   readonly followsResync: boolean;
   /** Whether the sender was listening for SIGTERM. */
@@ -27,8 +35,14 @@ export interface RecordedRequest extends RequestSteps {
   /** The fault that has hit it. */
   fault?: ExploreFault;
   result?: EngineResult | KvorumError;
+  /** A description of the arguments of a call to a partner, if the run is to tell a story. */
+  partnerArguments?: string;
   /** A description of the partner's result or error. */
   partnerResult?: string;
+  /** A description of what its caller got instead, because of a fault. */
+  partnerFailure?: string;
+  /** The call at which the partner went down, if this one has failed for that reason. */
+  outageCause?: RecordedRequest;
 }
 
 /** Whether a write was applied as it was sent, or a partner has executed a call. */
@@ -37,15 +51,33 @@ export function hasTakenEffect({ role, request, result, partnerResult }: Recorde
   return role === 'write' && result !== undefined && hasSucceeded(request, result);
 }
 
+/** Unlike `hasTakenEffect`, it is false for a transaction whose nested conditions have failed. */
+export function hasChangedState(recorded: RecordedRequest): boolean {
+  const { request, result } = recorded;
+  const isEmpty =
+    request !== undefined &&
+    result !== undefined &&
+    !(result instanceof KvorumError) &&
+    hasSkippedAllWrites(request, result);
+  return hasTakenEffect(recorded) && !isEmpty;
+}
+
 export type RunEventBody =
-  | { readonly type: 'result'; readonly recorded: RecordedRequest }
+  | { readonly type: 'result' | 'partnerFailure'; readonly recorded: RecordedRequest }
   /** A fault that hits the start of an instance has no request. */
   | { readonly type: 'fault'; readonly recorded: RecordedRequest | undefined; readonly fault: ExploreFault }
   | { readonly type: 'watch'; readonly steps: readonly Step[]; readonly isResync: boolean }
-  /** `note` is the user's text, `turn` a change in an instance's or a fault's state, and `detail` anything else. */
-  | { readonly type: 'note' | 'turn' | 'detail'; readonly text: string; readonly callSite?: CallSite | undefined };
+  | { readonly type: TextType; readonly text: string; readonly callSite?: CallSite | undefined };
 
-export type RunEvent = RunEventBody & { readonly atMs: number; readonly hostName: string };
+/**
+ * `note` is the user's text, and `turn` a change in an instance's or a fault's state. `call`, `retry` and `response` are
+ * the course of a call to a service, and `detail` is anything else.
+ */
+export type TextType = 'note' | 'turn' | 'call' | 'retry' | 'response' | 'detail';
+
+type Attributed = { readonly attempt?: Attempt | undefined };
+
+export type RunEvent = RunEventBody & Attributed & { readonly atMs: number; readonly hostName: string };
 
 const eventsMax = 20_000;
 
@@ -65,7 +97,7 @@ export class RunLog {
     else this.isTruncated = true;
   }
 
-  add(hostName: string, body: RunEventBody): void {
+  add(hostName: string, body: RunEventBody & Attributed): void {
     if (this.events.length < eventsMax || body.type === 'fault') {
       this.events.push({ atMs: this.nowMs(), hostName, ...body });
     }

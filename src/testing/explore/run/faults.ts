@@ -4,15 +4,17 @@ import { assertDefined, assertNever } from '../../../base/assert.js';
 import type { KvorumClient } from '../../../client/client.js';
 import type { EngineCallback } from '../../../client/engine/requests.js';
 import type { Host } from '../globals/host.js';
-import { strikesAfterResult } from '../plan.js';
+import { isPool, strikesAfterResult } from '../plan.js';
 import type { ExploreFault } from '../types.js';
 import type { Submission } from './client.js';
 import { routesBetween, type Route } from './cluster.js';
+import type { RecordedRequest } from './events.js';
 import type { Instance } from './instance.js';
 import type { Stage } from './stage.js';
 
 export interface FaultTarget {
   readonly submission: Submission;
+  readonly recorded: RecordedRequest;
   /** `undefined` if the scenario's own client sends the request. */
   readonly sender: Instance | undefined;
   /** The other instances that watch a key of the request. */
@@ -28,6 +30,7 @@ export const nodeFaultMs = 3_000;
 const compactionDownMs = 8_000;
 const compactionIntervalMs = 1_000;
 const slowMsMax = 1_000;
+export const resumingText = 'gets the slow response, and goes on';
 
 export class FaultInjector {
   private readonly stage: Stage;
@@ -47,8 +50,8 @@ export class FaultInjector {
   canInject({ kind, variant }: ExploreFault, { sender, watchers }: FaultTarget): boolean {
     if (kind === 'lag') return true;
     if (variant === 'otherInstance') return this.findSibling(sender) !== undefined;
-    if (kind.startsWith('partner') || kind === 'clockSkew' || kind === 'stickyCaller') return false;
-    if (kind === 'failover') return this.stage.cluster.world.machines.every(({ isUp }) => isUp) && this.hasLeader;
+    if (/^(partner|webhook)/.test(kind) || kind === 'clockSkew' || kind === 'stickyCaller') return false;
+    if (kind === 'failover') return this.hasLeader && (isPool(this.stage.plan) || this.hasAllNodes);
     return variant === 'watchers' ? watchers.length > 0 : sender !== undefined;
   }
 
@@ -67,17 +70,18 @@ export class FaultInjector {
       }
       const complete = (): void => submission.complete(result);
       if (target.sender === undefined) complete();
-      else if (fault.kind === 'slow') this.holdResponse(target.sender, submission, complete);
+      else if (fault.kind === 'slow') this.holdResponse(target.sender, target, complete);
       else target.sender.engine.whenAwake(complete);
     });
   }
 
   /** Neither a lease nor the request's timeout expires meanwhile. */
-  private holdResponse({ host, engine }: Instance, submission: Submission, complete: () => void): void {
+  private holdResponse({ host, engine }: Instance, { submission, recorded }: FaultTarget, complete: () => void): void {
     const { log, durations } = this.stage;
+    const { attempt } = recorded;
     const deliver = (): void => {
       delete submission.onCancel;
-      log.add(host.name, { type: 'turn', text: 'gets the slow response, and goes on' });
+      log.add(host.name, { type: 'turn', text: resumingText, attempt });
       engine.whenAwake(complete);
     };
     let timer = host.setTimer(Math.min(slowMsMax, durations.shortestTtlMs / 4, submission.timeoutMs / 2), deliver);
@@ -93,6 +97,10 @@ export class FaultInjector {
     );
   }
 
+  private get hasAllNodes(): boolean {
+    return this.stage.cluster.world.machines.every(({ isUp }) => isUp);
+  }
+
   private get hasLeader(): boolean {
     return this.stage.cluster.leader !== undefined;
   }
@@ -106,16 +114,18 @@ export class FaultInjector {
       case 'crashAfter':
         return sender().crash();
       case 'freeze':
-        return sender().freeze(outageMs);
+        return sender().freeze(this.stage.beginOutage());
       case 'noResponse':
         return this.dropResponses(sender(), target.submission, variant === 'brief');
       case 'cutOff':
         return this.cutOff(variant === 'watchers' ? target.watchers : [sender()], variant === 'brief');
-      case 'compaction':
+      case 'compaction': {
+        const compactedMs = this.stage.nextOutageMs;
         if (variant === 'watchers') this.cutOff(target.watchers, false);
         else if (variant === 'ownWatch') this.dropResponses(sender(), target.submission, false);
         else sender().crash(compactionDownMs);
-        return this.compactUntil(variant === undefined ? compactionDownMs : outageMs);
+        return this.compactUntil(variant === undefined ? compactionDownMs : compactedMs);
+      }
       case 'lag':
         return this.lag(variant === 'otherFollower' ? 1 : 0);
       case 'failover':
@@ -129,6 +139,8 @@ export class FaultInjector {
       case 'partnerError':
       case 'partnerNoResponse':
       case 'partnerDelay':
+      case 'webhookDelay':
+      case 'webhookRepeat':
       case 'clockSkew':
       case 'stickyCaller':
         return undefined;
@@ -156,7 +168,7 @@ export class FaultInjector {
   private block(instances: readonly Instance[], routes: readonly Route[], isBrief: boolean): () => void {
     const { stage } = this;
     const { network } = stage.cluster.world;
-    const { outageMs } = stage.plan;
+    const outageMs = isBrief ? stage.plan.outageMs : stage.beginOutage();
     let isHealed = false;
     const heal = (): void => {
       if (isHealed) return;
@@ -208,6 +220,8 @@ export class FaultInjector {
   private failOver(): void {
     const { cluster } = this.stage;
     const leader = assertDefined(cluster.leader, 'the leader that fails');
+    // In a pool, the node of an earlier failover may still be down.
+    for (const machine of cluster.world.machines) machine.start();
     leader.crash({
       kind: 'crash',
       atMs: cluster.nowMs,

@@ -3,7 +3,9 @@
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { hostContext, type Host, type HostEvents } from '../globals/host.js';
-import { isAssertionError } from '../report/errors.js';
+import { describeError, isAssertionError } from '../report/errors.js';
+import { describeResponse } from '../requests/words.js';
+import type { Attempt } from '../globals/work.js';
 import { createClient, ExploreEngine, type Submission } from './client.js';
 import { Lifecycle } from './lifecycle.js';
 import type { Stage } from './stage.js';
@@ -86,25 +88,36 @@ export class Instance {
   }
 
   /** Runs a caller's request. It fails if the instance crashes, or stays silent because of a fault. */
-  handle<Result>(request: (service: never) => Result | PromiseLike<Result>): Promise<AttemptOutcome<Result>> {
+  handle<Result>(
+    request: (service: never) => Result | PromiseLike<Result>,
+    attempt: Attempt,
+  ): Promise<AttemptOutcome<Result>> {
+    const { host, stage } = this;
+    const tell = (describe: () => string): void => {
+      if (!stage.mode.isForStory) return;
+      stage.log.add(host.name, { type: 'response', text: describe(), attempt });
+    };
     return new Promise((resolve) => {
-      const attempt = (error: KvorumError): void => {
-        this.attempts.delete(attempt);
+      const abandon = (error: KvorumError): void => {
+        this.attempts.delete(abandon);
         resolve({ type: 'unanswered', error });
       };
       const respond = async (): Promise<void> => {
         try {
-          resolve({ type: 'served', value: await request(this.started?.value as never) });
+          const value = await request(this.started?.value as never);
+          tell(() => `${describeResponse(value)}${this.attempts.has(abandon) ? '' : ', but its caller has given up'}`);
+          resolve({ type: 'served', value });
         } catch (error) {
           // The caller may have given up on this attempt, but its assertions still count.
-          if (isAssertionError(error)) this.stage.fail(error);
+          if (isAssertionError(error)) stage.fail(error);
+          if (!host.isDead) tell(() => `throws: ${describeError(error)}`);
           resolve({ type: this.isAvailable ? 'thrown' : 'unanswered', error });
         }
-        this.attempts.delete(attempt);
+        this.attempts.delete(abandon);
       };
-      this.attempts.add(attempt);
-      if (this.stage.cluster.nowMs < this.unresponsiveUntilMs) this.timeOutLater(attempt);
-      this.host.setTimer(0, () => void hostContext.run({ host: this.host, kitCall: {} }, respond));
+      this.attempts.add(abandon);
+      if (this.stage.cluster.nowMs < this.unresponsiveUntilMs) this.timeOutLater(abandon);
+      host.setTimer(0, () => void hostContext.run({ host, attempt, kitCall: {} }, respond));
     });
   }
 

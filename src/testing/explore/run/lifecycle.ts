@@ -1,5 +1,6 @@
 // How the process of an instance ends, as in Node: by a signal, an unhandled error, `process.exit`, or an empty event loop.
 
+import { inspect } from 'node:util';
 import type { Host, UncaughtOrigin } from '../globals/host.js';
 import { exitError, signalNumbers } from '../globals/process.js';
 import { describeError, isAssertionError } from '../report/errors.js';
@@ -18,6 +19,8 @@ export interface LifecycleOptions {
 
 /** The time from SIGTERM to SIGKILL, as in Kubernetes. */
 export const graceMs = 30_000;
+/** Node's exit code if a listener for `uncaughtException` throws. */
+const failedListenerCode = 7;
 const graceStepMs = 1_000;
 /** Without a listener, these signals do not end a Node process. */
 const harmlessSignals = ['SIGCHLD', 'SIGCONT', 'SIGPIPE', 'SIGURG', 'SIGUSR1', 'SIGWINCH'];
@@ -76,7 +79,7 @@ export class Lifecycle {
       if (origin !== 'abort' && !isAssertionError(error) && this.offerToListeners(error, origin, promise)) return;
       this.fail('exits on an unhandled error', error);
     } catch (listenerError) {
-      this.fail('exits on an unhandled error', listenerError);
+      this.fail('exits on an unhandled error', listenerError, failedListenerCode);
     }
   }
 
@@ -126,9 +129,15 @@ export class Lifecycle {
     if (listeners.listenerCount('uncaughtException') > 0 || (isRejection && listeners.listenerCount(origin) > 0)) {
       this.tell(`its listener gets an unhandled error: ${describeError(error)}`);
     }
-    if (isRejection && listeners.emit(origin, error, promise)) return true;
-    listeners.emit('uncaughtExceptionMonitor', error, origin);
-    return listeners.emit('uncaughtException', error, origin);
+    try {
+      if (isRejection && listeners.emit(origin, error, promise)) return true;
+    } catch (thrown) {
+      this.onUncaught(thrown, 'uncaughtException');
+      return true;
+    }
+    const exception = isRejection ? toException(error) : error;
+    listeners.emit('uncaughtExceptionMonitor', exception, origin);
+    return listeners.emit('uncaughtException', exception, origin);
   }
 
   private runExitListeners(code: number): void {
@@ -158,4 +167,12 @@ export class Lifecycle {
   private tell(text: string): void {
     this.stage.log.add(this.host.name, { type: 'turn', text });
   }
+}
+
+/** Node wraps the reason of a rejection unless it has a stack of its own. */
+function toException(reason: unknown): unknown {
+  if (typeof reason === 'object' && reason !== null && Object.hasOwn(reason, 'stack')) return reason;
+  const text = typeof reason === 'string' ? reason : inspect(reason);
+  const error = new Error(`A promise was not handled. The promise rejected with the reason "${text}".`);
+  return Object.assign(error, { name: 'UnhandledPromiseRejection', code: 'ERR_UNHANDLED_REJECTION' });
 }

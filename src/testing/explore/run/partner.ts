@@ -1,12 +1,14 @@
 // A fake partner of the scenario. Its code runs on a host of its own, so it goes on when its caller crashes or freezes.
 
-import { currentHost, type Host } from '../globals/host.js';
+import { currentHost, hostContext, type Host } from '../globals/host.js';
 import { isAssertionError, isError } from '../report/errors.js';
-import { describeArguments, describeOutcome } from '../requests/partner-words.js';
+import { describeArguments, describeOutcome, summarizeArguments } from '../requests/partner-words.js';
 import type { ExploreFault, FaultKind, PartnerFailure, PartnerOptions } from '../types.js';
 import type { RecordedRequest } from './events.js';
+import { resumingText } from './faults.js';
 import type { Instance } from './instance.js';
 import type { Interceptor } from './interceptor.js';
+import { PartnerOutage } from './partner-outage.js';
 import { copyData, type FakeCall } from './partner-wrapper.js';
 import type { Stage } from './stage.js';
 
@@ -28,6 +30,7 @@ const faultsAfterEffect: readonly FaultKind[] = ['partnerNoResponse', 'partnerDe
 export class Partner {
   private readonly stage: Stage;
   private readonly definition: PartnerDefinition;
+  private outage: PartnerOutage | undefined;
 
   constructor(stage: Stage, definition: PartnerDefinition) {
     this.stage = stage;
@@ -39,7 +42,7 @@ export class Partner {
     const host = currentHost();
     if (host?.isDead === true) return new Promise(() => undefined);
     const caller = this.definition.listInstances().find((instance) => instance.host === host);
-    if (caller === undefined) return call.invoke(call.args);
+    if (caller === undefined) return this.runAsPartner(() => call.invoke(call.args));
     const signal = findSignal(call.args);
     signal?.throwIfAborted();
     const release = caller.host.keepAlive();
@@ -61,13 +64,16 @@ export class Partner {
     const { stage } = this;
     const { name, host, interceptor } = this.definition;
     const label = [name, call.method].filter((word) => word !== '').join('.');
-    const { recorded, fault } = interceptor.recordCall(caller, label, describeArguments(call.args));
+    const { recorded, fault } = interceptor.recordCall(caller, label, summarizeArguments(call.args));
+    if (stage.mode.isForStory) recorded.partnerArguments = describeArguments(call.args);
     const strike = (struck: ExploreFault): void => {
-      stage.announce(struck, recorded);
+      stage.announce(struck, recorded.hostName, recorded);
       stage.disturbFor(stage.plan.outageMs);
     };
-    const reply = (outcome: Outcome, delayMs = latencyMs): void => {
-      caller.host.setTimer(delayMs, () => respond(outcome));
+    const reply = (outcome: Outcome): void => void caller.host.setTimer(latencyMs, () => respond(outcome));
+    const resume = (outcome: Outcome): void => {
+      stage.log.add(recorded.hostName, { type: 'turn', text: resumingText, attempt: recorded.attempt });
+      respond(outcome);
     };
     const execute = (onOutcome: (outcome: Outcome) => void, delayMs = latencyMs): void =>
       caller.engine.whenAwake(() => {
@@ -77,14 +83,18 @@ export class Partner {
       host.setTimer(latencyMs, () => void this.makeFailure(kind, call, label, recorded).then(reply));
     };
 
-    if (fault?.kind === 'partnerError') {
+    if (this.isDownFor(recorded)) {
+      fail('partnerError');
+    } else if (fault?.kind === 'partnerError') {
       strike(fault);
+      if (fault.variant === 'long') this.outage = new PartnerOutage(stage);
+      this.outage?.fails(recorded);
       fail('partnerError');
     } else if (fault?.kind === 'deploy') {
       strike(fault);
       execute(reply);
       caller.lifecycle.receiveSignal('SIGTERM');
-    } else if (fault?.variant === 'long') {
+    } else if (fault?.kind === 'partnerDelay' && fault.variant === 'long') {
       strike(fault);
       stage.disturbFor(2 * stage.plan.outageMs);
       caller.abandonAttempts();
@@ -93,7 +103,7 @@ export class Partner {
       execute((outcome) => {
         strike(fault);
         if (fault.kind === 'crashAfter') caller.crash();
-        else if (fault.kind === 'partnerDelay') reply(outcome, partnerDelayMs);
+        else if (fault.kind === 'partnerDelay') caller.host.setTimer(partnerDelayMs, () => resume(outcome));
         else fail('partnerNoResponse');
       });
     } else {
@@ -101,10 +111,25 @@ export class Partner {
     }
   }
 
+  private isDownFor(recorded: RecordedRequest): boolean {
+    if (this.outage === undefined) return false;
+    if (this.outage.fails(recorded)) return true;
+    this.outage = undefined;
+    this.stage.log.add(this.definition.name, { type: 'turn', text: 'is up again' });
+    return false;
+  }
+
+  /** The calls that this code makes to a service are webhooks. */
+  private runAsPartner(action: () => unknown): unknown {
+    const context = hostContext.getStore();
+    return context === undefined ? action() : hostContext.run({ ...context, partner: this.definition.name }, action);
+  }
+
   private async invoke({ invoke, args }: FakeCall, recorded: RecordedRequest): Promise<Outcome> {
-    const outcome = await this.settle(() => invoke(args));
-    recorded.partnerResult = describeOutcome(outcome);
-    this.stage.log.add(recorded.hostName, { type: 'result', recorded });
+    const outcome = await this.settle(() => this.runAsPartner(() => invoke(args)));
+    recorded.endedAtMs = this.stage.cluster.nowMs;
+    recorded.partnerResult = describeOutcome(outcome, this.stage.mode.isForStory);
+    this.stage.log.add(recorded.hostName, { type: 'result', recorded, attempt: recorded.attempt });
     return outcome;
   }
 
@@ -112,7 +137,7 @@ export class Partner {
     kind: PartnerFailure['kind'],
     { method, args }: FakeCall,
     label: string,
-    { hostName, callSite }: RecordedRequest,
+    recorded: RecordedRequest,
   ): Promise<Outcome> {
     const { failure = () => connectionError(kind, label) } = this.definition;
     const outcome = await this.settle(async () => {
@@ -120,7 +145,9 @@ export class Partner {
       if (isError(result) && 'stack' in result) throw result;
       return result;
     });
-    this.stage.log.add(hostName, { type: 'turn', text: `gets from ${label}: ${describeOutcome(outcome)}`, callSite });
+    recorded.endedAtMs = this.stage.cluster.nowMs;
+    recorded.partnerFailure = describeOutcome(outcome, this.stage.mode.isForStory);
+    this.stage.log.add(recorded.hostName, { type: 'partnerFailure', recorded, attempt: recorded.attempt });
     return outcome;
   }
 

@@ -1,13 +1,14 @@
 // Runs a scenario once, on a new cluster, with the faults of one plan.
 
-import { AsyncResource } from 'node:async_hooks';
 import { KvorumError } from '../../../base/errors.js';
 import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
+import { checkSkipMs } from '../../cluster/arguments.js';
+import { hasTtlLeases } from '../../cluster/ttl-aging.js';
 import { chooseDateConstructor } from '../globals/date-class.js';
 import { reclaimExitCode } from '../globals/exit-code.js';
-import { currentHost, scenarioName, type Host, type HostEvents } from '../globals/host.js';
+import { currentHost, currentWork, scenarioName, type Host, type HostEvents } from '../globals/host.js';
 import { checkPartner, checkService } from '../options.js';
 import { outageMsMax, type RunPlan } from '../plan.js';
 import type {
@@ -18,8 +19,9 @@ import type {
   Scenario,
   ServiceOptions,
 } from '../types.js';
+import type { Hit } from './aims.js';
 import { createClient, ExploreEngine, type Submission } from './client.js';
-import { nextRealTick } from './cluster.js';
+import { runInRealTick } from './cluster.js';
 import type { Durations } from './durations.js';
 import type { RunLog } from './events.js';
 import { FaultInjector } from './faults.js';
@@ -30,6 +32,7 @@ import { wrapFake } from './partner-wrapper.js';
 import { RealWorkMonitor, type RealWork } from './real-work.js';
 import { Service } from './service.js';
 import { settle } from './settle.js';
+import { Skipper } from './skip.js';
 import { Stage, type RunEnd, type RunMode, type Suspicion } from './stage.js';
 
 export interface RunOutcome {
@@ -39,10 +42,13 @@ export interface RunOutcome {
   readonly log: RunLog;
   readonly durations: Durations;
   readonly firedFaults: readonly ExploreFault[];
+  readonly hits: readonly Hit[];
+  /** How long the scenario's long sleeps were simulated. */
+  readonly sleptMs: number;
   /** The requests after these belong to the final check. `undefined` if the scenario never settled. */
   readonly settledRequestCount: number | undefined;
   readonly uncaughtError: string | undefined;
-  readonly suspicion: Suspicion | undefined;
+  readonly suspicions: readonly Suspicion[];
   readonly refusal: string | undefined;
   /** Empty unless the run has waited for it. */
   readonly realWork: readonly RealWork[];
@@ -57,7 +63,8 @@ export interface ServiceSummary {
 /** A scenario hangs after this much virtual time, not counting its own long sleeps and its first settles. */
 const hangAfterMs = 600_000;
 const longSleepMsMin = 60_000;
-const extensionMsMax = 7_200_000;
+/** The scenario's sleeps are simulated up to this total, and skipped beyond it. */
+const sleptMsMax = 7_200_000;
 const extendingSettlesMax = 20;
 /** A sticky caller waits for the end of an outage, for the instance to recover, and then for the others. */
 const stickyCallerMs = 3 * outageMsMax;
@@ -74,11 +81,13 @@ class Run {
   private readonly director: Host;
   private readonly kv: KvorumClient;
   private readonly interceptor: Interceptor;
+  private readonly skipper: Skipper;
   private readonly serviceByName = new Map<string, Service>();
   private readonly partnerNames = new Set<string>();
   private operator: KvorumClient | undefined;
-  private extensionMs = 0;
+  private sleptMs = 0;
   private settleCount = 0;
+  private pendingSettleCount = 0;
 
   constructor(plan: RunPlan, mode: RunMode) {
     this.stage = new Stage(plan, mode);
@@ -94,7 +103,8 @@ class Run {
       () => this.listInstances(),
     );
     this.interceptor = new Interceptor(this.stage, injector, () => this.listInstances());
-    if (plan.stickyCaller === true) this.extend(stickyCallerMs);
+    this.skipper = new Skipper(this.stage, host, () => this.getOperator());
+    if (plan.stickyCaller === true) this.stage.allowMoreTime(stickyCallerMs * Math.max(1, plan.chains?.length ?? 0));
   }
 
   private listInstances(): Instance[] {
@@ -110,12 +120,9 @@ class Run {
     this.director.setTimer(0, () => void play().catch((error: unknown) => stage.fail(error)));
     const monitor = stage.mode.waitsForRealWork ? new RealWorkMonitor(stage.hosts) : undefined;
     try {
-      await nextRealTick();
       while (stage.end === undefined) {
-        // An asynchronous context that the user's code enters must not stay on this loop, which all hosts share.
-        new AsyncResource('ExploreTick', { requireManualDestroy: true }).runInAsyncScope(() => this.advance());
-        await nextRealTick();
-        if (monitor !== undefined) await monitor.waitUntilIdle().then(nextRealTick);
+        await runInRealTick(() => this.advance());
+        if (monitor !== undefined) await monitor.waitUntilIdle().then(() => runInRealTick());
         onTick();
       }
       return this.toOutcome(stage.end, monitor?.work ?? []);
@@ -128,13 +135,20 @@ class Run {
   }
 
   private toOutcome(end: RunEnd, realWork: readonly RealWork[]): RunOutcome {
-    const { plan, mode, log, durations, firedFaults, settledRequestCount, uncaughtError, suspicion, refusal } =
+    const { plan, mode, log, durations, firedFaults, settledRequestCount, uncaughtError, suspicions, refusal } =
       this.stage;
     const services = [...this.serviceByName].map(([name, { instances }]) => ({
       name,
       instanceCount: instances.length,
     }));
-    const findings = { uncaughtError, suspicion, refusal, realWork };
+    const findings = {
+      uncaughtError,
+      suspicions,
+      refusal,
+      realWork,
+      hits: this.stage.aims.hits,
+      sleptMs: this.sleptMs,
+    };
     return { plan, mode, end, log, durations, firedFaults, settledRequestCount, services, ...findings };
   }
 
@@ -145,7 +159,9 @@ class Run {
     chooseDateConstructor(stage.mode.dateConstructor);
     for (const { instances } of this.serviceByName.values())
       for (const { lifecycle } of instances) lifecycle.exitIfDone();
-    const limitMs = hangAfterMs + this.extensionMs + stage.firedFaults.length * stage.plan.outageMs;
+    // Until the first fault, a run must equal the one without faults. A scenario may also time the expiry of a key.
+    cluster.setFewTicks(stage.isDisturbed && (this.pendingSettleCount > 0 || !hasTtlLeases(cluster.leader)));
+    const limitMs = hangAfterMs + stage.extraMs + stage.firedFaults.length * stage.plan.outageMs;
     if (cluster.world.scheduler.eventCount > eventsMax) this.hang(`within ${eventsMax} events of the simulation`);
     else if (!cluster.runUntilHostEvent(limitMs)) this.hang(`within ${Math.floor(limitMs / 60_000)} virtual minutes`);
   }
@@ -158,6 +174,11 @@ class Run {
       `the scenario did not end ${limit}`,
       ...(waits.size > 0 ? [`it waits for ${[...waits].join(' and ')}`] : []),
       ...(unstarted.length > 0 ? [`the start function of ${unstarted.join(' and ')} has not returned`] : []),
+      ...(this.stage.cluster.calendar
+        .listAppointments()
+        .some(({ source, delayMs }) => source !== undefined && delayMs > hangAfterMs)
+        ? ['if it waits for something that is due later, call world.skip(ms)']
+        : []),
     ];
     this.stage.hang(parts.join('; '));
   }
@@ -171,9 +192,15 @@ class Run {
       },
       partner: (name, fake, options = {}) => this.addPartner(name, fake, options),
       settle: () => (this.isOver ? Promise.reject(endedError()) : this.settle()),
+      skip: async (ms) => (this.isOver ? Promise.reject(endedError()) : this.skipper.skip(checkSkipMs(ms))),
       note: (text) => {
         const hostName = currentHost()?.name ?? scenarioName;
-        this.stage.log.add(hostName, { type: 'note', text: typeof text === 'string' ? text : describeArgument(text) });
+        const { attempt } = currentWork();
+        this.stage.log.add(hostName, {
+          type: 'note',
+          text: typeof text === 'string' ? text : describeArgument(text),
+          attempt,
+        });
       },
     };
   }
@@ -193,6 +220,7 @@ class Run {
       name,
       start,
       director: this.director,
+      interceptor: this.interceptor,
       onSubmission: (instance, submission) => this.interceptor.intercept(instance, submission),
     });
     this.serviceByName.set(name, service);
@@ -210,6 +238,7 @@ class Run {
     const host = stage.cluster.createPlainHost(name, {
       ...this.createOwnEvents(name),
       onTimerSet: (delayMs) => stage.observeTimer(delayMs),
+      onTimerOverflow: () => undefined,
     });
     stage.hosts.push(host);
     const partner = new Partner(stage, { name, host, failure, interceptor, listInstances: () => this.listInstances() });
@@ -221,15 +250,20 @@ class Run {
     const wait = { text: 'settle()' };
     this.settleCount++;
     if (this.settleCount <= extendingSettlesMax) {
-      this.extend(stage.durations.outageMs + (stage.mode.isPatient ? outageMsMax : 0));
+      stage.allowMoreTime(stage.durations.outageMs + (stage.mode.isPatient ? outageMsMax : 0));
     }
     stage.pendingWaits.add(wait);
+    this.pendingSettleCount++;
     await settle(stage, this.director);
+    this.pendingSettleCount--;
     stage.pendingWaits.delete(wait);
   }
 
-  private extend(byMs: number): void {
-    this.extensionMs = Math.min(this.extensionMs + byMs, extensionMsMax);
+  private onOwnTimer(delayMs: number, isOver: () => boolean): void {
+    if (delayMs < longSleepMsMin) return;
+    if (this.sleptMs + delayMs > sleptMsMax) return this.skipper.skipToTimer(delayMs, isOver);
+    this.sleptMs += delayMs;
+    this.stage.allowMoreTime(delayMs);
   }
 
   private getOperator(): KvorumClient {
@@ -261,7 +295,12 @@ class Run {
       },
       onHang: (reason) => stage.hang(reason),
       captureWarning: (text) => stage.captureWarning(name, text),
-      onTimerSet: (delayMs) => this.extend(delayMs >= longSleepMsMin ? delayMs : 0),
+      onTimerSet: (delayMs, isOver) => this.onOwnTimer(delayMs, isOver),
+      onTimerOverflow: (delayMs) => {
+        throw invalidArgumentError(
+          `a timer of ${delayMs} ms fires at once in Node; call world.skip(${delayMs}) instead`,
+        );
+      },
     };
   }
 

@@ -3,19 +3,21 @@
 import { exponentialBackoffMs } from '../../../base/backoff.js';
 import { KvorumError } from '../../../base/errors.js';
 import type { KvorumClient } from '../../../client/client.js';
-import { currentHost, type Host } from '../globals/host.js';
+import { currentHost, currentWork, type Host } from '../globals/host.js';
 import { requireFunction, type ServiceSettings } from '../options.js';
 import { clockSkewMs, outlastedMsMax, startAddress } from '../plan.js';
 import { describeError, isAssertionError } from '../report/errors.js';
 import { captureCallSite, formatCallSite, type CallSite } from '../requests/call-sites.js';
-import { describeResponse } from '../requests/words.js';
+import type { Call } from '../globals/work.js';
 import { Instance, type InstanceOptions } from './instance.js';
+import type { Interceptor } from './interceptor.js';
 import type { Stage } from './stage.js';
 import { StickyCaller } from './sticky-caller.js';
 
 export interface ServiceDefinition extends ServiceSettings, Pick<InstanceOptions, 'director' | 'onSubmission'> {
   readonly name: string;
   readonly start: (kv: KvorumClient) => unknown;
+  readonly interceptor: Interceptor;
 }
 
 type Request<Result> = (service: never) => Result | PromiseLike<Result>;
@@ -23,6 +25,14 @@ type Request<Result> = (service: never) => Result | PromiseLike<Result>;
 /** It lets the background work of one call go on before the next call arrives. */
 const arrivalMs = 100;
 const backoffMsMax = 10_000;
+export const webhookDelayMs = 1_000;
+
+interface Caller {
+  readonly host: Host;
+  /** Its name in the story. */
+  readonly name: string;
+  readonly callSite: CallSite | undefined;
+}
 
 export class Service {
   /** The latest instance in each position. */
@@ -47,18 +57,45 @@ export class Service {
     const wait = { text: `a call to ${definition.name}${callSite ? ` (${formatCallSite(callSite)})` : ''}` };
     if (caller === definition.director) stage.pendingWaits.add(wait);
     const release = caller.keepAlive();
+    const work = currentWork();
+    const call = stage.calls.begin(caller.name, work, stage.cluster.nowMs);
+    const from = { host: caller, name: work.partner ?? caller.name, callSite };
     try {
-      return await this.callWithRetries(caller, request, callSite);
+      return await (work.partner === undefined
+        ? this.callWithRetries(from, call, request)
+        : this.deliverWebhook(from, call, request));
     } finally {
+      call.isOver = true;
       release();
       stage.pendingWaits.delete(wait);
     }
   }
 
+  private async deliverWebhook<Result>(partner: Caller, call: Call, request: Request<Result>): Promise<Result> {
+    const { stage, definition } = this;
+    const { recorded, fault } = definition.interceptor.recordWebhook(partner.name, definition.name, { call, index: 0 });
+    if (fault?.kind !== 'webhookDelay' && fault?.kind !== 'webhookRepeat')
+      return this.callWithRetries(partner, call, request);
+    const briefMs = fault.kind === 'webhookDelay' ? webhookDelayMs : 0;
+    const delayMs = fault.variant === 'long' ? stage.plan.outageMs : briefMs;
+    stage.announce(fault, partner.name, recorded);
+    stage.disturbFor(delayMs + webhookDelayMs);
+    const deliverLater = async (delivery: Call): Promise<Result> => {
+      await partner.host.sleep(delayMs);
+      return this.callWithRetries(partner, delivery, request);
+    };
+    if (fault.kind === 'webhookDelay') return deliverLater(call);
+    // The partner's code sees only the first delivery. A failed assertion ends the run by itself.
+    const repetition = stage.calls.repeat(call);
+    const end = (): void => void (repetition.isOver = true);
+    deliverLater(repetition).then(end, end);
+    return this.callWithRetries(partner, call, request);
+  }
+
   private async callWithRetries<Result>(
-    caller: Host,
+    { host: caller, name, callSite }: Caller,
+    call: Call,
     request: Request<Result>,
-    callSite: CallSite | undefined,
   ): Promise<Result> {
     const { stage } = this;
     const sticky = new StickyCaller(stage, this.instances);
@@ -70,12 +107,11 @@ export class Service {
       await caller.sleep(exponentialBackoffMs(failures, arrivalMs, backoffMsMax));
       const instance = await this.chooseInstance(caller, failedInstance, sticky.position);
       const text = failures === 0 ? `calls ${instance.host.name}` : `retries at ${instance.host.name} after: ${reason}`;
-      stage.log.add(caller.name, { type: failures === 0 ? 'detail' : 'turn', text, callSite });
-      const outcome = await instance.handle(request);
+      const attempt = { call, index: failures };
+      stage.log.add(name, { type: failures === 0 ? 'call' : 'retry', text, callSite, attempt });
+      const outcome = await instance.handle(request, attempt);
       await caller.sleep(0);
       if (outcome.type === 'served') {
-        if (stage.mode.isForStory)
-          stage.log.add(instance.host.name, { type: 'detail', text: describeResponse(outcome.value) });
         sticky.onSuccess(instance);
         return outcome.value;
       }
@@ -87,7 +123,7 @@ export class Service {
       if (sticky.position !== undefined || hasStopped) startMs = stage.cluster.nowMs;
       const isInTime = stage.cluster.nowMs < Math.max(startMs, stage.calmAtMs) + outlastedMsMax;
       if (!isInTime || !this.isRetried(error, outcome.type === 'unanswered')) throw error;
-      if (outcome.type === 'thrown') sticky.onError(instance, error);
+      if (outcome.type === 'thrown') sticky.onError(instance, error, attempt);
       else sticky.release();
       failedInstance = instance;
       reason = describeError(error);
@@ -128,11 +164,10 @@ export class Service {
     const replaced = this.instances[position];
     if (replaced !== undefined) stage.log.add(name, { type: 'turn', text: `starts in place of ${replaced.host.name}` });
     const instance = new Instance(stage, { name, service, timeoutMs, director, onSubmission, restart });
-    const fault = stage.findFault(startAddress(service), this.startCount);
+    const fault = stage.aims.findCounted(startAddress(service), this.startCount);
     if (fault?.kind === 'clockSkew') {
       instance.host.process.wallOffsetMs += fault.variant === 'ahead' ? clockSkewMs : -clockSkewMs;
-      stage.firedFaults.push(fault);
-      stage.log.add(name, { type: 'fault', recorded: undefined, fault });
+      stage.announce(fault, name);
     }
     stage.cluster.placeNearFollower(name, position);
     this.instances[position] = instance;

@@ -21,9 +21,9 @@ export async function settle(stage: Stage, director: Host): Promise<void> {
 }
 
 function findEndMs(stage: Stage, startMs: number): number {
-  const { plan, firedFaults, durations } = stage;
+  const { aims, durations } = stage;
   // Until the faults have fired, every run must wait as long as the one in which their requests were seen.
-  const hasFiredAll = stage.isDisturbed && firedFaults.length === plan.faults.length;
+  const hasFiredAll = stage.isDisturbed && aims.hasFiredAll;
   const timersEndMs = startMs + (hasFiredAll ? durations.idleMs : durations.outageMs);
   const calmMs = Math.max(timersEndMs, stage.calmAtMs);
   const activeMs = Math.min(Math.max(calmMs, stage.activeAtMs), calmMs + activityMsMax);

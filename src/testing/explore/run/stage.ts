@@ -1,9 +1,13 @@
 // The state that the parts of one run share.
 
+import type { KvorumClient } from '../../../client/client.js';
 import type { DateConstructorChoice } from '../globals/date-class.js';
 import type { Host } from '../globals/host.js';
-import type { RunPlan } from '../plan.js';
+import type { Attempt } from '../globals/work.js';
+import { isPool, type RunPlan } from '../plan.js';
 import type { ExploreFault } from '../types.js';
+import { Aims } from './aims.js';
+import { Calls } from './calls.js';
 import { Cluster } from './cluster.js';
 import { Durations } from './durations.js';
 import { RunLog, type RecordedRequest } from './events.js';
@@ -28,6 +32,18 @@ export interface Suspicion {
   readonly error: string;
   /** Whether the instance threw it after the faults had ended. */
   readonly isLate: boolean;
+  readonly attempt: Attempt;
+  readonly hostName: string;
+  /** How many faults had fired by then. */
+  readonly firedFaultCount: number;
+}
+
+/** A lease that its holder renews. */
+export interface HeldLease {
+  readonly id: number;
+  readonly holder: Host;
+  /** How much more time must be skipped after the holder's death before it expires. */
+  leftMs: number;
 }
 
 export class Stage {
@@ -35,11 +51,17 @@ export class Stage {
   readonly mode: RunMode;
   readonly cluster: Cluster;
   readonly log: RunLog;
+  readonly aims: Aims;
+  readonly calls = new Calls();
   readonly durations = new Durations();
   readonly firedFaults: ExploreFault[] = [];
   /** What the scenario waits for, for the message about a hang. */
   readonly pendingWaits = new Set<{ readonly text: string }>();
   readonly hosts: Host[] = [];
+  readonly clients: KvorumClient[] = [];
+  readonly leases = new Set<HeldLease>();
+  /** Added to the time after which the scenario hangs. */
+  extraMs = 0;
   /** When the faults so far will have ended, and the leases of crashed instances expired. */
   calmAtMs = 0;
   /** The last write that changed something. */
@@ -48,18 +70,20 @@ export class Stage {
   settledRequestCount: number | undefined;
   /** The first error with which an instance exited by itself. */
   uncaughtError: string | undefined;
-  /** An instance has failed a call that another one then served. */
-  suspicion: Suspicion | undefined;
+  /** The calls that one instance has failed, and another one then served. */
+  readonly suspicions: Suspicion[] = [];
   /** An error that a restart did not cure. */
   refusal: string | undefined;
   voluntaryExitCount = 0;
   end: RunEnd | undefined;
+  private outageEndsAtMs = 0;
 
   constructor(plan: RunPlan, mode: RunMode) {
     this.plan = plan;
     this.mode = mode;
     this.cluster = new Cluster(plan);
-    this.log = new RunLog(() => this.cluster.nowMs);
+    this.aims = new Aims(plan);
+    this.log = new RunLog(() => this.cluster.calendar.nowMs);
   }
 
   get hasFault(): boolean {
@@ -76,15 +100,28 @@ export class Stage {
     if (!this.isDisturbed) this.durations.addTimer(delayMs);
   }
 
-  findFault(address: string, count: number): ExploreFault | undefined {
-    return this.plan.faults.find(({ at, nth }) => at === address && nth === count);
+  /** Marks the fault as fired, and adds it to the story. */
+  announce(fault: ExploreFault, hostName: string, recorded?: RecordedRequest): void {
+    if (recorded !== undefined) recorded.fault = fault;
+    this.firedFaults.push(fault);
+    this.aims.onFired(fault, recorded);
+    this.log.add(hostName, { type: 'fault', recorded, fault, attempt: recorded?.attempt });
   }
 
-  /** Marks the fault as fired, and adds it to the story. */
-  announce(fault: ExploreFault, recorded: RecordedRequest): void {
-    recorded.fault = fault;
-    this.firedFaults.push(fault);
-    this.log.add(recorded.hostName, { type: 'fault', recorded, fault });
+  /** In a pool, an outage of an instance outlasts the previous one, so that another instance can take over. */
+  get nextOutageMs(): number {
+    return this.plan.outageMs + (isPool(this.plan) ? Math.max(0, this.outageEndsAtMs - this.cluster.nowMs) : 0);
+  }
+
+  /** Returns its length. */
+  beginOutage(): number {
+    const lengthMs = this.nextOutageMs;
+    this.outageEndsAtMs = this.cluster.nowMs + lengthMs;
+    return lengthMs;
+  }
+
+  allowMoreTime(byMs: number): void {
+    this.extraMs += byMs;
   }
 
   disturbFor(durationMs: number): void {

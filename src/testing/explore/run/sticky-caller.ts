@@ -5,6 +5,7 @@
 import { outlastedMsMax } from '../plan.js';
 import { describeError } from '../report/errors.js';
 import { maskIds } from '../requests/steps.js';
+import type { Attempt } from '../globals/work.js';
 import type { Instance } from './instance.js';
 import type { Stage } from './stage.js';
 
@@ -13,6 +14,8 @@ interface Failure {
   readonly position: number;
   readonly error: unknown;
   readonly isLate: boolean;
+  readonly attempt: Attempt;
+  readonly firedFaultCount: number;
 }
 
 /** Follows the attempts of one call. */
@@ -34,7 +37,7 @@ export class StickyCaller {
   }
 
   /** The instance itself has thrown the error, and the caller will retry. */
-  onError(instance: Instance, error: unknown): void {
+  onError(instance: Instance, error: unknown, attempt: Attempt): void {
     const { stage } = this;
     if (this.hasRestarted) {
       stage.refusal = maskIds(describeError(this.failure?.error));
@@ -42,7 +45,14 @@ export class StickyCaller {
     }
     if (!stage.hasFault) return;
     const { nowMs } = stage.cluster;
-    this.failure = { instance, position: this.instances.indexOf(instance), error, isLate: nowMs >= stage.calmAtMs };
+    this.failure = {
+      instance,
+      position: this.instances.indexOf(instance),
+      error,
+      isLate: nowMs >= stage.calmAtMs,
+      attempt,
+      firedFaultCount: stage.firedFaults.length,
+    };
     if (stage.plan.stickyCaller !== true || stage.refusal !== undefined) return;
     this.stuckSinceMs ??= nowMs;
     if (nowMs < Math.max(this.stuckSinceMs, stage.calmAtMs) + outlastedMsMax) return;
@@ -60,14 +70,15 @@ export class StickyCaller {
   onSuccess(instance: Instance): void {
     const { stage, failure } = this;
     if (failure === undefined || failure.instance === instance) return;
-    const { error, isLate } = failure;
+    const { error, isLate, attempt, firedFaultCount } = failure;
     if (this.hasRestarted) {
       const message =
         `${failure.instance.host.name} stays broken until it is restarted. ` +
         `Two minutes after the faults had ended, it still failed a call with: ${describeError(error)}`;
       stage.fail(new Error(message, { cause: error }));
-    } else if (!failure.instance.host.isDead && stage.suspicion?.isLate !== true) {
-      stage.suspicion = { error: maskIds(describeError(error)), isLate };
+    } else if (!failure.instance.host.isDead) {
+      const hostName = failure.instance.host.name;
+      stage.suspicions.push({ error: maskIds(describeError(error)), isLate, attempt, hostName, firedFaultCount });
     }
   }
 }

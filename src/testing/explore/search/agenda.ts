@@ -1,72 +1,46 @@
-// Orders the runs of a search: single outages, then the faults of an ordinary day, then faults during recovery,
-// then directed pairs, then a sample of others. It keeps plans only, and a bounded number of them.
+// Plans the trials of a search: single faults, and then what their runs suggest, which are faults during recovery, directed
+// pairs, sticky callers and a sample of other pairs. It keeps trials only, and a bounded number of them.
 
-import { Prng } from '../../../base/prng.js';
-import {
-  faultKinds,
-  faultsPerRunMax,
-  needsFollowers,
-  outageMsMax,
-  startAddress,
-  withFault,
-  type FaultForm,
-  type RunPlan,
-} from '../plan.js';
+import type { ExploreSettings } from '../options.js';
+import { faultsPerRunMax, needsFollowers, outageMsMax, startAddress, type FaultForm, type RunPlan } from '../plan.js';
 import { isAction } from '../requests/steps.js';
+import { placeOf } from '../run/aims.js';
 import type { RunOutcome } from '../run/run.js';
 import type { FaultKind } from '../types.js';
-import { DirectedPairs } from './directed-pairs.js';
-import { listOrdinaryForms, listOutageForms, type FormContext } from './fault-forms.js';
-import { chooseOccurrences, groupByKind, KindCatalog, type RequestKind, type Target } from './targets.js';
+import { findCause, listAftermaths } from './aftermaths.js';
+import { describeApproaches, listDirectedPairs } from './directed-pairs.js';
+import { listForms } from './fault-forms.js';
+import { Footprints } from './footprints.js';
+import { Samples } from './samples.js';
+import { chooseOccurrences, groupByKind, KindCatalog, type Target } from './targets.js';
+import { rankOf, rankOffsets, toFirstTrial, toLaterTrial, type Aftermath, type Trial } from './trials.js';
 
-export interface Trial {
-  readonly plan: RunPlan;
-  /** What the plan's last fault is aimed at. */
-  readonly kind: RequestKind;
-  readonly faultKind: FaultKind;
-  /** The error that a sticky caller is to examine. */
-  readonly suspectedError?: string;
-}
-
-interface RankedTrial extends Trial {
-  readonly rank: number;
-}
-
-/** How many pairs are derived from one run, and how many are kept. */
+/** How many pairs are derived from one run. */
 const pairsPerRunMax = 12;
-const samplesMax = 2_000;
+const situationsMax = 5_000;
+/** How often a situation is planned, if its faults then fail to fire. */
+const plansPerSituationMax = 2;
 
 export class Agenda {
   readonly catalog = new KindCatalog();
+  readonly samples: Samples;
   /** How many occurrences of the writes were not chosen for single faults. */
   skippedOccurrenceCount = 0;
-  /** The trials that every default search runs, in the order of their stages. */
-  private readonly stages = {
-    firstOccurrences: [] as Trial[],
-    laterOccurrences: [] as Trial[],
-    longOutages: [] as Trial[],
-    ordinaryFirst: [] as Trial[],
-    ordinaryLater: [] as Trial[],
-    recovery: [] as Trial[],
-    directedPairs: [] as Trial[],
-    stickyCallers: [] as Trial[],
-  };
-  /** The best rank comes last. */
-  private samples: RankedTrial[] = [];
-  private isSampleSorted = true;
-  private readonly plannedKinds = new Set<RequestKind>();
-  private readonly examinedSuspicions = new Set<string>();
+  /** The trials that every default search runs. */
+  private required: Trial[] = [];
+  private readonly plannedSituations = new Set<string>();
+  private readonly failedPlanCountBySituation = new Map<string, number>();
   private readonly refusals = new Set<string>();
-  private readonly directedPairs: DirectedPairs;
-  private readonly random: Prng;
   private readonly excludedKinds: readonly FaultKind[];
+  private readonly isThorough: boolean;
   private readonly hasWeakReads: boolean;
   private readonly usualOutageMs: number;
 
-  constructor(baseline: RunOutcome, excludedKinds: readonly FaultKind[]) {
+  constructor(baseline: RunOutcome, { excludedKinds, isThorough }: ExploreSettings) {
+    this.isThorough = isThorough;
     const plan = { ...baseline.plan, outageMs: baseline.durations.outageMs };
     this.usualOutageMs = plan.outageMs;
-    this.random = new Prng(plan.seed);
+    this.samples = new Samples(plan.seed);
     this.excludedKinds = excludedKinds;
     this.hasWeakReads = baseline.log.requests.some(
       ({ request }) =>
@@ -76,74 +50,107 @@ export class Agenda {
         request.revision === 0,
     );
     const targets = this.catalog.listTargets(baseline);
-    this.directedPairs = new DirectedPairs(targets);
+    const footprints = new Footprints(baseline.log.requests, targets);
+    for (const approach of describeApproaches(targets).values()) this.isNew(approach);
     for (const [kind, occurrences] of groupByKind(targets)) {
-      this.plannedKinds.add(kind);
-      this.planSingleFaults(plan, occurrences);
+      this.isNew(`kind ${kind.id}`);
+      this.planSingleFaults(plan, occurrences, footprints);
     }
     if (!excludedKinds.includes('clockSkew')) this.planClockSkews(plan, baseline);
-    this.stages.firstOccurrences.sort((a, b) => simplicity(b) - simplicity(a));
-    this.stages.laterOccurrences.sort((a, b) => simplicity(b) - simplicity(a));
   }
 
-  get requiredTrials(): Trial[] {
-    return Object.values(this.stages).flat();
+  /** The best rank comes first. */
+  listRequired(): readonly Trial[] {
+    return this.required.sort((a, b) => a.rank - b.rank);
   }
 
-  get requiredCount(): number {
-    return Object.values(this.stages).reduce((count, trials) => count + trials.length, 0);
+  remove(trials: readonly Trial[]): void {
+    this.required = this.required.filter((trial) => !trials.includes(trial));
   }
 
-  get sampleCount(): number {
-    return this.samples.length;
+  /** The trial has not fired even alone, so its situation was blamed on the wrong fault. A later run may plan it again. */
+  abandon(abandoned: Trial): void {
+    const { situation } = abandoned;
+    this.remove([abandoned]);
+    if (situation === undefined) return;
+    this.required = this.required.filter((trial) => trial.situation !== situation);
+    const count = (this.failedPlanCountBySituation.get(situation) ?? 0) + 1;
+    this.failedPlanCountBySituation.set(situation, count);
+    if (count < plansPerSituationMax) this.plannedSituations.delete(situation);
   }
 
-  next(): Trial | undefined {
-    const stage = Object.values(this.stages).find((trials) => trials.length > 0);
-    if (stage !== undefined) return stage.shift();
-    this.sortSamples();
-    return this.samples.pop();
-  }
-
-  /** Plans further faults at the requests that followed the faults of a run that has passed. */
-  learnFrom(trial: Trial, outcome: RunOutcome): void {
-    const { plan, firedFaults } = outcome;
-    if (firedFaults.length < plan.faults.length) return;
-    this.planStickyCaller(trial, outcome);
-    if (plan.stickyCaller === true || plan.faults.length === faultsPerRunMax) return;
+  /** Plans further faults at the requests that have followed those of `trials`, in a run that has passed. */
+  learnFrom(trials: readonly Trial[], outcome: RunOutcome): void {
+    this.planStickyCallers(trials, outcome);
+    if (outcome.plan.stickyCaller === true) return;
     const targets = this.catalog.listTargets(outcome);
-    const later = targets.filter(({ recorded }) => recorded.firedFaultCount === firedFaults.length);
-    for (const [kind, [first]] of groupByKind(later)) {
-      if (this.plannedKinds.has(kind) || first === undefined) continue;
-      this.plannedKinds.add(kind);
-      this.stages.recovery.push(...this.listTrials(plan, first, true));
+    const aftermaths = listAftermaths(trials, outcome, targets).map((aftermath) => {
+      const { trial } = aftermath;
+      return { ...aftermath, trial: { ...trial, plan: { ...trial.plan, outageMs: outcome.plan.outageMs } } };
+    });
+    for (const aftermath of aftermaths)
+      if (aftermath.trial.chain.length < faultsPerRunMax) this.planRecovery(aftermath);
+    const isLong = trials.every(({ plan }) => plan.outageMs === outageMsMax && plan.outageMs > this.usualOutageMs);
+    const singles = aftermaths.filter(({ trial }) => trial.chain.length === 1 && !isLong);
+    if (singles.length === 0) return;
+    const approaches = describeApproaches(targets);
+    for (const aftermath of singles) this.planDirectedPairs(aftermath, targets, approaches);
+    this.samplePairs(this.samples.pick(singles));
+  }
+
+  private planRecovery(aftermath: Aftermath): void {
+    for (const [kind, [first]] of groupByKind(aftermath.later)) {
+      const situation = `kind ${kind.id}`;
+      if (first === undefined || !this.isNew(situation)) continue;
+      for (const form of this.listForms(first, 0)) {
+        const rank = rankOf(form, first) + rankOffsets.recovery;
+        this.required.push({ ...toLaterTrial(aftermath, first, form, rank), situation });
+      }
     }
-    if (plan.faults.length > 1 || trial.plan.outageMs > this.usualOutageMs) return;
-    for (const { target, form } of this.directedPairs.list(trial.kind, outcome, targets)) {
-      if (!this.excludedKinds.includes(form.kind)) this.stages.directedPairs.push(toTrial(plan, target, form));
+  }
+
+  private planDirectedPairs(aftermath: Aftermath, targets: readonly Target[], approaches: Map<Target, string>): void {
+    const afterNewApproaches = aftermath.later.flatMap((target) => {
+      const { recorded } = target;
+      // In other work, a new approach is mostly due to the order in which the faults of a pool have fired.
+      const isConsequence = this.isThorough || recorded.followsResync || placeOf(recorded) === placeOf(aftermath.hit);
+      const situation = isConsequence ? approaches.get(target) : undefined;
+      return situation === undefined ? [] : [{ target, form: { kind: 'crashAfter' } as const, situation }];
+    });
+    for (const { target, form, situation } of [...afterNewApproaches, ...listDirectedPairs(aftermath, targets)]) {
+      if (this.excludedKinds.includes(form.kind) || !this.isNew(situation)) continue;
+      const rank = rankOf(form, target) / 2 + rankOffsets.directedPair;
+      this.required.push({ ...toLaterTrial(aftermath, target, form, rank), situation });
     }
-    this.samplePairs(trial, plan, later);
   }
 
   /** Each kind of fault at each kind of request is examined once, and an error that a restart did not cure never again. */
-  private planStickyCaller({ kind, faultKind }: Trial, { plan, suspicion, refusal }: RunOutcome): void {
-    const { stages, refusals, examinedSuspicions } = this;
+  private planStickyCallers(trials: readonly Trial[], outcome: RunOutcome): void {
+    const { plan, suspicions, refusal } = outcome;
     if (refusal !== undefined) {
-      refusals.add(refusal);
-      stages.stickyCallers = stages.stickyCallers.filter(({ suspectedError }) => suspectedError !== refusal);
+      this.refusals.add(refusal);
+      this.required = this.required.filter(({ suspectedError }) => suspectedError !== refusal);
     }
-    if (suspicion === undefined || plan.stickyCaller === true || this.excludedKinds.includes('stickyCaller')) return;
-    const situation = `${kind.id} ${faultKind} ${suspicion.isLate}`;
-    if (refusals.has(suspicion.error) || examinedSuspicions.has(situation)) return;
-    if (plan.faults.length > 1 && !suspicion.isLate) return;
-    examinedSuspicions.add(situation);
-    const suspectedError = suspicion.error;
-    stages.stickyCallers.push({
-      plan: { ...plan, stickyCaller: true },
-      kind,
-      faultKind: 'stickyCaller',
-      suspectedError,
-    });
+    if (plan.stickyCaller === true || this.excludedKinds.includes('stickyCaller')) return;
+    const examined = new Set<Trial>();
+    for (const suspicion of suspicions.toSorted((a, b) => Number(b.isLate) - Number(a.isLate))) {
+      const cause = findCause(outcome, suspicion);
+      const trial = trials.find(({ chain }) => chain === cause?.chain);
+      if (trial === undefined || examined.has(trial) || this.refusals.has(suspicion.error)) continue;
+      examined.add(trial);
+      if (trial.chain.length > 1 && !suspicion.isLate) continue;
+      if (!this.isNew(`sticky ${trial.kind.id} ${trial.faultKind} ${suspicion.isLate}`)) continue;
+      this.required.push({
+        plan: { ...trial.plan, outageMs: plan.outageMs, stickyCaller: true },
+        chain: [...trial.chain],
+        kind: trial.kind,
+        faultKind: 'stickyCaller',
+        footprint: trial.footprint,
+        rank: trial.rank + rankOffsets.sticky,
+        suspectedError: suspicion.error,
+        missCount: 0,
+      });
+    }
   }
 
   private planClockSkews(plan: RunPlan, { services }: RunOutcome): void {
@@ -152,19 +159,32 @@ export class Agenda {
       const kind = { id: -1 - index, label: at, isRecovery: false };
       for (let nth = 1; nth <= instanceCount; nth++) {
         for (const form of [{ kind: 'clockSkew' }, { kind: 'clockSkew', variant: 'ahead' }] as const) {
-          this.stages.ordinaryFirst.push({ plan: withFault(plan, { ...form, at, nth }), kind, faultKind: form.kind });
+          const skewed = { ...plan, faults: [{ ...form, at, nth }] };
+          const rank = rankOffsets.clockSkew;
+          this.required.push({
+            plan: skewed,
+            chain: [],
+            kind,
+            faultKind: form.kind,
+            footprint: undefined,
+            rank,
+            missCount: 0,
+          });
         }
       }
     }
   }
 
-  private planSingleFaults(plan: RunPlan, occurrences: readonly Target[]): void {
+  private planSingleFaults(plan: RunPlan, occurrences: readonly Target[], footprints: Footprints): void {
+    const toTrial = (target: Target, form: FaultForm, rank: number, base = plan): Trial =>
+      toFirstTrial(base, target, form, footprints.find(target, form), rank);
     const chosen = chooseOccurrences(occurrences);
     for (const [index, target] of chosen.entries()) {
-      const { firstOccurrences, laterOccurrences, ordinaryFirst, ordinaryLater } = this.stages;
-      const isFirst = index === 0;
-      (isFirst ? firstOccurrences : laterOccurrences).push(...this.listTrials(plan, target, isFirst, listOutageForms));
-      (isFirst ? ordinaryFirst : ordinaryLater).push(...this.listTrials(plan, target, isFirst, listOrdinaryForms));
+      for (const form of this.listForms(target, index)) {
+        this.required.push(
+          toTrial(target, form, rankOf(form, target) + (index === 0 ? 0 : rankOffsets.laterOccurrence)),
+        );
+      }
     }
     const [first] = chosen;
     if (first === undefined || !isAction(first.recorded.role)) return;
@@ -175,66 +195,39 @@ export class Agenda {
       first.recorded.service !== undefined &&
       plan.outageMs < outageMsMax;
     if (isLongFreezeDue && !this.excludedKinds.includes('freeze')) {
-      this.stages.longOutages.push(toTrial({ ...plan, outageMs: outageMsMax }, first, { kind: 'freeze' }));
+      const rank = rankOf({ kind: 'freeze' }, first) + rankOffsets.longOutage;
+      this.required.push(toTrial(first, { kind: 'freeze' }, rank, { ...plan, outageMs: outageMsMax }));
     }
     for (const target of occurrences.filter((occurrence) => !chosen.includes(occurrence))) {
       this.skippedOccurrenceCount++;
-      for (const trial of this.listTrials(plan, target, false)) this.addSample(trial, 1);
+      this.samples.add(this.listForms(target, 1).map((form) => toTrial(target, form, this.samples.drawRank(1))));
     }
   }
 
-  private listTrials(plan: RunPlan, target: Target, isFirst: boolean, listForms = listAllForms): Trial[] {
-    return listForms(target, { isFirst, hasWeakReads: this.hasWeakReads })
-      .filter(({ kind }) => !this.excludedKinds.includes(kind))
-      .map((form) => toTrial(plan, target, form));
+  private listForms(target: Target, occurrence: number): FaultForm[] {
+    const forms = listForms(target, { occurrence, hasWeakReads: this.hasWeakReads, isThorough: this.isThorough });
+    return forms.filter(({ kind }) => !this.excludedKinds.includes(kind));
   }
 
   /** A second fault matters most in the retry of the work that the first one has interrupted. */
-  private samplePairs(trial: Trial, plan: RunPlan, later: readonly Target[]): void {
+  private samplePairs(aftermath: Aftermath): void {
+    const { trial, later } = aftermath;
     const candidates = [...groupByKind(later).values()].flatMap(([target], position) => {
       if (target === undefined) return [];
       const closeness = (target.kind === trial.kind ? 2 : 1) / (1 + position / 4);
       const weight = closeness * (target.hasOwnKey && isAction(target.recorded.role) ? 1 : 0.3);
-      return this.listTrials(plan, target, false).map((pair) => {
-        const isCostly = pair.plan.faults.some(needsFollowers);
-        return this.rank(pair, isCostly ? weight / 5 : weight);
+      return this.listForms(target, 1).map((form) => {
+        const isCostly = trial.plan.nodes > 1 || needsFollowers(form);
+        return { target, form, rank: this.samples.drawRank(isCostly ? weight / 5 : weight) };
       });
     });
-    candidates.sort((a, b) => b.rank - a.rank);
-    for (const candidate of candidates.slice(0, pairsPerRunMax)) this.keep(candidate);
+    const best = candidates.sort((a, b) => a.rank - b.rank).slice(0, pairsPerRunMax);
+    this.samples.add(best.map(({ target, form, rank }) => toLaterTrial(aftermath, target, form, rank)));
   }
 
-  /** The highest ranks are a weighted random sample (Efraimidis and Spirakis). */
-  private rank(trial: Trial, weight: number): RankedTrial {
-    return { ...trial, rank: this.random.fraction() ** (1 / weight) };
+  private isNew(situation: string): boolean {
+    if (this.plannedSituations.has(situation) || this.plannedSituations.size >= situationsMax) return false;
+    this.plannedSituations.add(situation);
+    return true;
   }
-
-  private addSample(trial: Trial, weight: number): void {
-    this.keep(this.rank(trial, weight));
-  }
-
-  private keep(trial: RankedTrial): void {
-    this.samples.push(trial);
-    this.isSampleSorted = false;
-    if (this.samples.length >= 2 * samplesMax) this.sortSamples();
-  }
-
-  private sortSamples(): void {
-    if (this.isSampleSorted) return;
-    this.samples = this.samples.sort((a, b) => a.rank - b.rank).slice(-samplesMax);
-    this.isSampleSorted = true;
-  }
-}
-
-function listAllForms(target: Target, context: FormContext): FaultForm[] {
-  return [...listOutageForms(target, context), ...listOrdinaryForms(target, context)];
-}
-
-/** The usual forms of the first kinds of fault find the most bugs, and their stories are the easiest to read. */
-function simplicity({ faultKind, plan }: Trial): number {
-  return -2 * faultKinds.indexOf(faultKind) - (plan.faults[0]?.variant === undefined ? 0 : 1);
-}
-
-function toTrial(plan: RunPlan, { kind, recorded }: Target, form: FaultForm): Trial {
-  return { plan: withFault(plan, { ...form, at: recorded.address, nth: recorded.nth }), kind, faultKind: form.kind };
 }

@@ -1,32 +1,38 @@
 // Keeps track of what a search has tried, and says what it has not.
 
 import { countOf } from '../../../base/plural.js';
-import { faultKinds, optionalKinds, outageMsMax } from '../plan.js';
+import { faultKinds, isPool, optionalKinds, outageMsMax } from '../plan.js';
 import { isAction } from '../requests/steps.js';
 import type { RunOutcome } from '../run/run.js';
 import type { ExploreResult, FaultKind } from '../types.js';
-import type { Agenda, Trial } from './agenda.js';
+import type { Agenda } from './agenda.js';
 import { kindsMax, type RequestKind } from './targets.js';
+import type { Trial } from './trials.js';
 
 const examplesMax = 3;
+/** Sleeps of this length cost about as much as the rest of a run. */
+const costlySleepMs = 600_000;
 
 export class Coverage {
   /** The baseline counts as one run. */
   runCount = 1;
-  private combinationCount = 0;
+  combinationCount = 0;
+  private hasPooled = false;
   /** For each planned fault, whether it has fired at that kind of request. */
   private readonly hasFiredByKind = new Map<RequestKind, Map<FaultKind, boolean>>();
   private readonly outageMs: number;
   private excessiveTtlMs: number | undefined;
   private uncaughtError: string | undefined;
   private readonly isLogTruncated: boolean;
+  private readonly sleptMs: number;
   private readonly hasSettled: boolean;
   /** The services' writes after the last `settle`, at which no fault is aimed. */
   private readonly lateWriteCount: number;
   private readonly hasPartnerCalls: boolean;
   private readonly servicesWithoutShutdown: readonly string[];
 
-  constructor({ durations, log, settledRequestCount, services }: RunOutcome) {
+  constructor({ durations, log, settledRequestCount, services, sleptMs }: RunOutcome) {
+    this.sleptMs = sleptMs;
     this.hasPartnerCalls = log.requests.some(({ role }) => role === 'call');
     this.servicesWithoutShutdown = services
       .map(({ name }) => name)
@@ -40,12 +46,14 @@ export class Coverage {
       .filter(({ role, service }) => isAction(role) && service !== undefined).length;
   }
 
-  add({ kind, faultKind }: Trial, { plan, firedFaults, durations, uncaughtError }: RunOutcome): void {
+  addTrial({ kind, faultKind }: Trial, isFired: boolean): void {
     const hasFired = this.hasFiredByKind.get(kind) ?? new Map<FaultKind, boolean>();
-    hasFired.set(faultKind, hasFired.get(faultKind) === true || firedFaults.length === plan.faults.length);
+    hasFired.set(faultKind, hasFired.get(faultKind) === true || isFired);
     this.hasFiredByKind.set(kind, hasFired);
-    this.runCount++;
-    if (firedFaults.length > 1) this.combinationCount++;
+  }
+
+  addRun({ plan, durations, uncaughtError }: RunOutcome): void {
+    this.hasPooled ||= isPool(plan);
     this.excessiveTtlMs ??= durations.excessiveTtlMs;
     this.uncaughtError ??= uncaughtError;
   }
@@ -67,13 +75,18 @@ export class Coverage {
       ...(this.uncaughtError === undefined
         ? []
         : [`  An unhandled error made an instance restart: ${this.uncaughtError}`]),
+      ...(this.sleptMs < costlySleepMs
+        ? []
+        : [
+            `  Each run slept for ${Math.round(this.sleptMs / 60_000)} minutes. world.skip(ms) passes that time much faster.`,
+          ]),
     ];
     const { runCount: runs, combinationCount: combinations, outageMs } = this;
     return { runs, combinations, outageMs, tried, untried, summary: lines.join('\n') };
   }
 
   private listUntried(agenda: Agenda, excludedKinds: readonly FaultKind[]): string[] {
-    const unrun = agenda.requiredTrials.map(({ kind, faultKind }) => `${faultKind} at "${kind.label}"`);
+    const unrun = agenda.listRequired().map(({ kind, faultKind }) => `${faultKind} at "${kind.label}"`);
     const unfired = [...this.hasFiredByKind].flatMap(([{ label }, hasFired]) =>
       [...hasFired].filter(([, isFired]) => !isFired).map(([faultKind]) => `${faultKind} at "${label}"`),
     );
@@ -81,14 +94,15 @@ export class Coverage {
     const namedKinds = excludedKinds.filter((kind) => !optionalKinds.includes(kind));
     const sentences = [
       namedKinds.length > 0 && `${namedKinds.join(', ')}, which the option exclude names.`,
-      unrun.length > 0 && `${countOf(unrun.length, 'planned run')} beyond the option runs: ${listExamples(unrun)}.`,
+      unrun.length > 0 && `${countOf(unrun.length, 'planned fault')} beyond the option runs: ${listExamples(unrun)}.`,
       unfired.length > 0 &&
         `${countOf(unfired.length, 'fault')} whose request did not recur: ${listExamples(unfired)}.`,
       agenda.skippedOccurrenceCount > 0 &&
         `every fault at ${countOf(agenda.skippedOccurrenceCount, 'further occurrence')} of those writes.`,
-      agenda.sampleCount > 0
+      agenda.samples.count > 0
         ? 'most pairs of faults. A higher value of runs tries more.'
         : 'other combinations of faults.',
+      this.hasPooled && 'each fault in a run of its own. The option thorough: true does that.',
       !this.hasSettled &&
         'what an instance does after an outage, because the scenario does not wait for that. Call world.settle() before the assertions.',
       this.lateWriteCount > 0 &&

@@ -1,92 +1,77 @@
-// Chooses the second faults that are too promising to leave to the sample. Each rule applies once to a kind of request.
+// Chooses the second faults that are too promising to leave to the sample. Each names its situation, which is tried once.
 
 import type { FaultForm } from '../plan.js';
 import { isAction } from '../requests/steps.js';
-import type { RunOutcome } from '../run/run.js';
 import type { RequestKind, Target } from './targets.js';
+import type { Aftermath } from './trials.js';
 
 export interface SecondFault {
   readonly target: Target;
   readonly form: FaultForm;
+  readonly situation: string;
 }
 
-const situationsMax = 5_000;
+/** `aftermath` is that of a single fault, and `targets` are all those of its run. */
+export function listDirectedPairs(aftermath: Aftermath, targets: readonly Target[]): SecondFault[] {
+  const { trial, later } = aftermath;
+  const hit = targets.find(({ recorded }) => recorded === aftermath.hit);
+  const fault = aftermath.hit.fault;
+  if (hit === undefined || fault === undefined) return [];
+  const { kind } = trial;
+  const pairs: SecondFault[] = [];
+  const add = (target: Target | undefined, second: FaultForm['kind'], situation: string): void => {
+    if (target !== undefined) pairs.push({ target, form: { kind: second }, situation });
+  };
 
-export class DirectedPairs {
-  private readonly knownSituations = new Set<string>();
+  // The retry of a failed call to a partner fails too.
+  const retries = later.filter((target) => target.kind === kind);
+  if (fault.kind === 'partnerError' && fault.variant === undefined)
+    add(retries[0], 'partnerError', `${kind.id} fails again`);
+  if (!hit.hasOwnKey || hit.recorded.role !== 'write') return pairs;
+  const isByHitInstance = ({ recorded }: Target): boolean => recorded.hostName === hit.recorded.hostName;
 
-  /** `targets` are those of the run without faults. */
-  constructor(targets: readonly Target[]) {
-    this.findNewApproaches(targets);
-  }
+  // The instance that takes over the work has the same fault, so no instance is left that has never had one.
+  const takeover = retries.find((target) => !isByHitInstance(target));
+  const isRepeatable = fault.variant === undefined && (fault.kind === 'crashAfter' || fault.kind === 'freeze');
+  if (isRepeatable) add(takeover, fault.kind, `${kind.id} again ${fault.kind}`);
+  if (fault.kind !== 'freeze') return pairs;
 
-  /** `outcome` is that of a run with one fault, which was aimed at a request of the kind `kind`. */
-  list(kind: RequestKind, outcome: RunOutcome, targets: readonly Target[]): SecondFault[] {
-    const hit = targets.find(({ recorded }) => recorded.fault !== undefined);
-    const [fault] = outcome.firedFaults;
-    if (hit === undefined || fault === undefined) return [];
-    const pairs = this.findNewApproaches(targets)
-      .filter(({ recorded }) => recorded.firedFaultCount === 1)
-      .map((target): SecondFault => ({ target, form: { kind: 'crashAfter' } }));
-    const later = targets.filter(({ recorded }) => recorded.firedFaultCount === 1);
+  // The same at the start of a takeover, when the work is still undone.
+  for (const target of findSuccessions(hit, later, targets)) add(target, 'freeze', `${target.kind.id} succeeds`);
 
-    // The retry of a failed call to a partner fails too.
-    const retry = later.find((target) => target.kind === kind);
-    if (retry !== undefined && fault.kind === 'partnerError' && this.isNew(`${kind.id} fails again`)) {
-      pairs.push({ target: retry, form: { kind: 'partnerError' } });
-    }
-    if (!hit.hasOwnKey || hit.recorded.role !== 'write') return pairs;
-    const isByHitInstance = ({ recorded }: Target): boolean => recorded.hostName === hit.recorded.hostName;
-
-    // The instance that takes over the work has the same fault, so no instance is left that has never had one.
-    const takeover = later.find((target) => target.kind === kind && !isByHitInstance(target));
-    const isRepeatable = fault.variant === undefined && (fault.kind === 'crashAfter' || fault.kind === 'freeze');
-    if (takeover !== undefined && isRepeatable && this.isNew(`${kind.id} again ${fault.kind}`)) {
-      pairs.push({ target: takeover, form: { kind: fault.kind } });
-    }
-
-    // The same at the start of a takeover, when the work is still undone.
-    const successions = fault.kind === 'freeze' ? findSuccessions(hit, targets) : [];
-    for (const target of successions) {
-      if (this.isNew(`${target.kind.id} succeeds`)) pairs.push({ target, form: { kind: 'freeze' } });
-    }
-
-    // An instance that wakes up may act on old data, notice its lost lock, and repair the damage. It dies before that.
-    const afterWaking = later.find((target) => isByHitInstance(target) && target.recorded.role === 'write');
-    if (afterWaking !== undefined && fault.kind === 'freeze' && this.isNew(`${kind.id} awake ${fault.variant}`)) {
-      pairs.push({ target: afterWaking, form: { kind: 'crashBefore' } });
-    }
-    return pairs;
-  }
-
-  /** The writes that an instance has reached in a new way: after another kind of request, or after a resync. */
-  private findNewApproaches(targets: readonly Target[]): Target[] {
-    const previousByHost = new Map<string, RequestKind>();
-    const found: Target[] = [];
-    for (const target of targets) {
-      const { role, hostName, service, followsResync } = target.recorded;
-      if (!target.hasOwnKey || service === undefined) continue;
-      const approach = `${target.kind.id} after ${followsResync ? 'a resync' : previousByHost.get(hostName)?.id}`;
-      if (isAction(role) && this.isNew(approach)) found.push(target);
-      previousByHost.set(hostName, target.kind);
-    }
-    return found;
-  }
-
-  private isNew(situation: string): boolean {
-    if (this.knownSituations.has(situation) || this.knownSituations.size === situationsMax) return false;
-    this.knownSituations.add(situation);
-    return true;
-  }
+  // An instance that wakes up may act on old data, notice its lost lock, and repair the damage. It dies before that.
+  const afterWaking = later.find((target) => isByHitInstance(target) && target.recorded.role === 'write');
+  add(afterWaking, 'crashBefore', `${kind.id} awake ${fault.variant}`);
+  return pairs;
 }
 
-/** The requests after the fault in which another instance does what only the hit one had done before. */
-function findSuccessions({ recorded: { hostName } }: Target, targets: readonly Target[]): Target[] {
-  const earlier = targets.filter(({ recorded }) => recorded.firedFaultCount === 0);
+/** Says for each write how its attempt, or the background of its instance, has reached it: after which kind of request, or after a resync. */
+export function describeApproaches(targets: readonly Target[]): Map<Target, string> {
+  const previousByWork = new Map<string, RequestKind>();
+  const approaches = new Map<Target, string>();
+  for (const target of targets) {
+    const { role, hostName, service, attempt, followsResync } = target.recorded;
+    const work = `${hostName} ${attempt?.call.number} ${attempt?.index}`;
+    if (!target.hasOwnKey || service === undefined) continue;
+    const previous = followsResync ? 'a resync' : previousByWork.get(work)?.id;
+    if (isAction(role)) approaches.set(target, `${target.kind.id} after ${previous}`);
+    previousByWork.set(work, target.kind);
+  }
+  return approaches;
+}
+
+/** The background work after the fault in which another instance does what only the hit one had done before. */
+function findSuccessions(hit: Target, later: readonly Target[], targets: readonly Target[]): Target[] {
+  const { hostName } = hit.recorded;
+  const earlier = targets.slice(0, targets.indexOf(hit) + 1);
   const kinds = new Set(earlier.map(({ kind }) => kind));
   for (const { kind, recorded } of earlier) if (recorded.hostName !== hostName) kinds.delete(kind);
-  return targets.filter(
+  return later.filter(
     ({ kind, hasOwnKey, recorded }) =>
-      hasOwnKey && recorded.role !== 'call' && recorded.hostName !== hostName && kinds.has(kind),
+      hasOwnKey &&
+      recorded.attempt === undefined &&
+      recorded.role !== 'call' &&
+      recorded.hostName !== hostName &&
+      kinds.has(kind),
   );
 }

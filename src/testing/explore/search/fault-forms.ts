@@ -4,14 +4,46 @@ import type { FaultForm } from '../plan.js';
 import type { Target } from './targets.js';
 
 export interface FormContext {
-  /** The first occurrence of a kind also gets the forms that rarely depend on the occurrence. */
-  readonly isFirst: boolean;
+  /** Counts the chosen occurrences of the kind, from 0. The first also gets the forms that rarely depend on the occurrence. */
+  readonly occurrence: number;
   /** Whether any instance reads with a consistency that allows old data. */
   readonly hasWeakReads: boolean;
+  /** Whether the bookkeeping of locks and of the kit gets as many forms as the user's own keys. */
+  readonly isThorough: boolean;
+}
+
+const longOutages = ['freeze', 'cutOff', 'noResponse'] as const;
+
+export function listForms(target: Target, context: FormContext): FaultForm[] {
+  if (target.recorded.role === 'webhook') {
+    return (['webhookRepeat', 'webhookDelay'] as const).flatMap((kind) => [{ kind }, { kind, variant: 'long' }]);
+  }
+  const isFirst = context.occurrence === 0;
+  const forms = [...listOutageForms(target, isFirst, context.hasWeakReads), ...listOrdinaryForms(target, isFirst)];
+  const isBookkeeping = !target.hasOwnKey && target.recorded.role === 'write';
+  return isBookkeeping && !context.isThorough ? forms.filter((form) => isDistinct(form, target, context)) : forms;
+}
+
+/**
+ * To the user's code, the long outages of a bookkeeping write are much alike: the instance loses its lease. Only the first
+ * occurrence of a write that the user awaits gets them all. Other writes get one in turn.
+ */
+function isDistinct(
+  { kind, variant }: FaultForm,
+  { recorded, kind: requestKind }: Target,
+  { occurrence }: FormContext,
+): boolean {
+  if (occurrence === 0 && recorded.callSite !== undefined && !requestKind.isRecovery) return true;
+  if (kind.startsWith('crash') || variant === 'brief') return true;
+  if (requestKind.isRecovery) return kind === 'freeze' && variant === undefined;
+  return (
+    variant === undefined &&
+    (kind === 'slow' || kind === 'deploy' || kind === longOutages[occurrence % longOutages.length])
+  );
 }
 
 /** The faults that stop a process or a network. */
-export function listOutageForms(target: Target, context: FormContext): FaultForm[] {
+function listOutageForms(target: Target, isFirst: boolean, hasWeakReads: boolean): FaultForm[] {
   const { role, service } = target.recorded;
   if (role === 'call') return [];
   if (role === 'read') {
@@ -21,17 +53,18 @@ export function listOutageForms(target: Target, context: FormContext): FaultForm
     ];
   }
   if (role === 'renewal') return [{ kind: 'crashBefore' }, { kind: 'freeze' }, { kind: 'cutOff' }];
-  return [...(service === undefined ? [] : listSenderForms(target, context)), ...listBystanderForms(target, context)];
+  const senderForms = service === undefined ? [] : listSenderForms(target, isFirst);
+  return [...senderForms, ...listBystanderForms(target, isFirst, hasWeakReads)];
 }
 
 /** The faults of an ordinary day. SIGTERM ends an instance without a listener just as a crash does, so it is left out. */
-export function listOrdinaryForms({ recorded, hasOwnKey }: Target, { isFirst }: FormContext): FaultForm[] {
+function listOrdinaryForms({ recorded, hasOwnKey }: Target, isFirst: boolean): FaultForm[] {
   const { role, service, handlesSigterm } = recorded;
   const forms: FaultForm[] = [];
   if (service === undefined) return forms;
   if (role === 'call') {
-    forms.push({ kind: 'partnerError' }, { kind: 'partnerNoResponse' }, { kind: 'crashAfter' });
-    forms.push({ kind: 'partnerDelay' }, { kind: 'partnerDelay', variant: 'long' });
+    forms.push({ kind: 'partnerError' }, { kind: 'partnerError', variant: 'long' }, { kind: 'partnerNoResponse' });
+    forms.push({ kind: 'crashAfter' }, { kind: 'partnerDelay' }, { kind: 'partnerDelay', variant: 'long' });
   } else if (role !== 'renewal' && (hasOwnKey || isFirst || recorded.callSite !== undefined)) {
     forms.push({ kind: 'slow' });
   }
@@ -42,13 +75,11 @@ export function listOrdinaryForms({ recorded, hasOwnKey }: Target, { isFirst }: 
   return forms;
 }
 
-function listSenderForms({ recorded, hasOwnKey }: Target, { isFirst }: FormContext): FaultForm[] {
+function listSenderForms({ recorded, hasOwnKey, isOwnKeyWatchedBySender }: Target, isFirst: boolean): FaultForm[] {
   const forms: FaultForm[] = [
     { kind: 'crashAfter' },
     { kind: 'crashBefore' },
-    { kind: 'freeze' },
-    { kind: 'noResponse' },
-    { kind: 'cutOff' },
+    ...longOutages.map((kind) => ({ kind })),
   ];
   // The kit retries its own writes, so the user's code sees the result only of those that it has asked for.
   const isAwaitedByUser = hasOwnKey || recorded.callSite !== undefined;
@@ -56,16 +87,17 @@ function listSenderForms({ recorded, hasOwnKey }: Target, { isFirst }: FormConte
   if (isAwaitedByUser && isFirst) forms.push({ kind: 'cutOff', variant: 'brief' });
   if (isFirst) forms.push({ kind: 'freeze', variant: 'after' });
   if (isFirst || hasOwnKey) forms.push({ kind: 'compaction' });
-  if (hasOwnKey && recorded.isWatchedBySender) forms.push({ kind: 'compaction', variant: 'ownWatch' });
+  if (isOwnKeyWatchedBySender) forms.push({ kind: 'compaction', variant: 'ownWatch' });
   return forms;
 }
 
-function listBystanderForms({ recorded, hasOwnKey }: Target, { isFirst, hasWeakReads }: FormContext): FaultForm[] {
-  const { isWatchedByOthers, isWatchedBySender } = recorded;
+function listBystanderForms(target: Target, isFirst: boolean, hasWeakReads: boolean): FaultForm[] {
+  const { recorded, hasOwnKey, isOwnKeyWatchedBySender, isOwnKeyWatchedByOthers } = target;
   const forms: FaultForm[] = [];
-  if (isWatchedByOthers && (hasOwnKey || isFirst)) forms.push({ kind: 'cutOff', variant: 'watchers' });
-  if (isWatchedByOthers && hasOwnKey) forms.push({ kind: 'compaction', variant: 'watchers' });
-  const mayBeReadLate = hasOwnKey && (hasWeakReads || isWatchedByOthers || isWatchedBySender);
+  const isWatchedByOthers = recorded.keysWatchedByOthers.length > 0;
+  if (isOwnKeyWatchedByOthers || (isWatchedByOthers && isFirst)) forms.push({ kind: 'cutOff', variant: 'watchers' });
+  if (isOwnKeyWatchedByOthers) forms.push({ kind: 'compaction', variant: 'watchers' });
+  const mayBeReadLate = (hasOwnKey && hasWeakReads) || isOwnKeyWatchedByOthers || isOwnKeyWatchedBySender;
   if (mayBeReadLate || isFirst) forms.push({ kind: 'lag' });
   if (mayBeReadLate) forms.push({ kind: 'lag', variant: 'otherFollower' });
   if (isFirst) forms.push({ kind: 'failover' });

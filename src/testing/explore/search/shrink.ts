@@ -30,8 +30,8 @@ export async function shrink(runner: Runner, failed: RunOutcome, limits: ShrinkL
   return smallest;
 }
 
-/** The run's plan without the faults that did not fire. */
-export function firedPlanOf({ plan, firedFaults }: RunOutcome): RunPlan {
+/** The run's plan as a replay, without the faults that did not fire. */
+export function firedPlanOf({ plan: { chains: _chains, ...plan }, firedFaults }: RunOutcome): RunPlan {
   return { ...plan, faults: firedFaults };
 }
 
@@ -63,6 +63,7 @@ function listMilderForms({ kind, variant }: ExploreFault): FaultForm[] {
     if (variant === 'watchers') return [{ kind: 'cutOff', variant }];
     return [{ kind: variant === 'ownWatch' ? 'noResponse' : 'crashBefore' }];
   }
+  if (variant === 'long' && kind !== 'partnerDelay') return [{ kind }];
   if (kind === 'noResponse' && variant === undefined) return [{ kind, variant: 'brief' }, { kind: 'cutOff' }];
   if (kind === 'noResponse') return [{ kind: 'cutOff', variant: 'brief' }];
   return kind === 'cutOff' && variant === undefined ? [{ kind, variant: 'brief' }] : [];

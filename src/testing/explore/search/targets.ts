@@ -19,8 +19,10 @@ export interface RequestKind {
 export interface Target {
   readonly kind: RequestKind;
   readonly recorded: RecordedRequest;
-  /** Whether it has a key of the user's own, and not only keys of locks or of the kit. A call to a partner counts as one. */
+  /** Whether it has a key of the user's own, and not only keys of locks or of the kit. A call to or from a partner counts as one. */
   readonly hasOwnKey: boolean;
+  readonly isOwnKeyWatchedBySender: boolean;
+  readonly isOwnKeyWatchedByOthers: boolean;
 }
 
 export const kindsMax = 500;
@@ -41,11 +43,23 @@ export class KindCatalog {
     const names = learnKeyNames(log.requests);
     return log.requests.slice(0, settledRequestCount).flatMap((recorded) => {
       const { role, steps, service, callSite } = recorded;
-      const hasOwnKey = role === 'call' || steps.some((step) => isOwnKey(step, names));
+      const hasOwnKey = recorded.request === undefined || steps.some((step) => isOwnKey(step, names));
       if (role === 'read' && (service === undefined || !hasOwnKey || callSite?.isThroughKit !== false)) return [];
-      if (service === undefined && !recorded.isWatchedByOthers) return [];
+      if (service === undefined && recorded.keysWatchedByOthers.length === 0) return [];
       const kind = this.findKind(recorded, names, firedFaults.length > 0);
-      return kind === undefined ? [] : [{ kind, recorded, hasOwnKey }];
+      if (kind === undefined) return [];
+      const hasOwn = (keys: readonly string[]): boolean =>
+        steps.some((step) => keys.includes(step.key) && isOwnKey(step, names));
+      const isOwnKeyWatchedBySender = hasOwn(recorded.keysWatchedBySender);
+      return [
+        {
+          kind,
+          recorded,
+          hasOwnKey,
+          isOwnKeyWatchedBySender,
+          isOwnKeyWatchedByOthers: hasOwn(recorded.keysWatchedByOthers),
+        },
+      ];
     });
   }
 
@@ -93,6 +107,8 @@ export function groupByKind(targets: readonly Target[]): Map<RequestKind, Target
  * callers, their success, or their keys and values apart from ids.
  */
 export function chooseOccurrences(occurrences: readonly Target[]): Target[] {
+  // The contents of webhooks are unknown, so any two may differ.
+  if (occurrences[0]?.recorded.role === 'webhook') return occurrences.slice(0, occurrencesWithCallersMax);
   const usual = [...occurrences.slice(0, usualOccurrences - 1), ...occurrences.slice(-1)];
   const chosen = new Set(usual);
   const traits = [

@@ -1,0 +1,66 @@
+// Chooses the trials that share a run. Most faults show no bug, so one run can clear many, as long as none hides another.
+
+import { isBriefDelay, needsFollowers, outageMsMax, type FaultForm } from '../plan.js';
+import type { Footprint } from './footprints.js';
+import type { Trial } from './trials.js';
+
+export type Pool = readonly [Trial, ...Trial[]];
+type PlacedTrial = Trial & { readonly footprint: Footprint };
+
+export const poolSizeMax = 12;
+/** Each fault may cost a task one of its five attempts. */
+const faultsPerWorkMax = 4;
+/** After this many misses a trial must be the first of its pool, and after one more it runs alone. */
+const missesMax = 2;
+
+/** `trials` are sorted by rank. The pool has the first of them, and the best that fit with it. */
+export function fillPool([first, ...others]: Pool, sizeMax: number): Pool {
+  if (!isPoolable(first)) return [first];
+  const pool: [PlacedTrial, ...PlacedTrial[]] = [first];
+  const family = familyOf(first);
+  for (const trial of others) {
+    if (pool.length >= sizeMax) break;
+    if (!isPoolable(trial) || familyOf(trial) !== family) continue;
+    const inSameWork = pool.filter(({ footprint }) => footprint.work === trial.footprint.work);
+    if (inSameWork.length < faultsPerWorkMax && pool.every((other) => fitTogether(trial, other))) pool.push(trial);
+  }
+  return pool;
+}
+
+function isPoolable(trial: Trial): trial is PlacedTrial {
+  return trial.footprint !== undefined && trial.missCount <= missesMax;
+}
+
+/** Only trials of one family share a run. For example, only one follower can lag. */
+function familyOf({ plan, chain }: Trial): string {
+  const nodeFaults = chain
+    .map(({ form }) => form)
+    .filter(needsFollowers)
+    .map(({ kind, variant }) => `${kind} ${variant}`);
+  return `${plan.stickyCaller} ${plan.outageMs === outageMsMax} ${nodeFaults.join()}`;
+}
+
+function fitTogether(a: PlacedTrial, b: PlacedTrial): boolean {
+  const [early, late] = a.footprint.position < b.footprint.position ? [a, b] : [b, a];
+  const [earlyForm, lateForm] = [early.footprint.form, late.footprint.form];
+  if (late.footprint.position <= early.footprint.lastPosition || late.missCount === missesMax) return false;
+  // A restart cures what an earlier fault has broken in memory.
+  if (restarts(lateForm) && !restarts(earlyForm) && !isBriefDelay(earlyForm)) return false;
+  // A race needs healthy instances.
+  if (isBriefDelay(lateForm) && !early.chain.every(({ form }) => isBriefDelay(form))) return false;
+  if (earlyForm.kind === 'lag') return early.kind !== late.kind;
+  if (early.footprint.work !== late.footprint.work || !early.footprint.isInCall) return true;
+  return early.chain.length === 1 && admitsAnother(early.footprint);
+}
+
+function restarts({ kind, variant }: FaultForm): boolean {
+  return kind.startsWith('crash') || kind === 'deploy' || (kind === 'compaction' && variant === undefined);
+}
+
+/** Whether the call can take a further fault. Most need a new attempt, which must not have to overtake the first. */
+function admitsAnother({ form, hasOwnKey }: Footprint): boolean {
+  const { kind, variant } = form;
+  if (kind === 'deploy' || isBriefDelay(form)) return false;
+  if (needsFollowers(form) || !hasOwnKey) return true;
+  return restarts(form) || variant === 'brief' || kind === 'partnerNoResponse' || kind === 'partnerError';
+}
