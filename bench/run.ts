@@ -26,6 +26,7 @@ const benchmarks = new Map([
   ['overload', 'the puts that complete in time at two and five times the capacity'],
   ['peers', 'throughput compared with etcd, ZooKeeper, NATS KV or Redis'],
   ['pod', "reads from a store that is larger than its node's memory"],
+  ['rate-limit', "the kit's rate limiter compared with rate-limiter-flexible on Redis"],
   ['report', "measures the manual's tables, and draws their chart"],
   ['rolling-restart', 'failed puts and write pauses while three nodes restart in turn'],
   ['scale', 'ten million keys compared with one million: rates, memory and restart time'],

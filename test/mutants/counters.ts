@@ -7,25 +7,25 @@ const longTtls = 'test/client/long-ttls.slow.test.ts';
 
 export const counterMutants: readonly Mutant[] = [
   mutant(
-    'CNT1',
+    'BND1',
     'an increment passes its max by one',
     ['kv/commands.ts', 'value >= min && value <= max', 'value >= min && value <= max + 1n'],
     [bounded, 'a missing counter counts as 0, and a refusal does not create it'],
   ),
   mutant(
-    'CNT2',
+    'BND2',
     'a later increment of a transaction drops the bounds of an earlier one',
     ['client/transactions/write-buffer.ts', 'mergeBounds(key, before.bounds, by, bounds)', 'bounds'],
     [bounded, 'transact checks each bound where it stands, and does not run again'],
   ),
   mutant(
-    'CNT3',
+    'BND3',
     'a follower commits a bounded increment in a batch with the writes of other events',
     ['client/transactions/attempt.ts', ' + buffer.boundedIncrementCount', ''],
     [bounded, 'a follower commits a bounded increment by itself, so a later event may delete the counter'],
   ),
   mutant(
-    'CNT4',
+    'BND4',
     "the rate limiter follows the process's own clock",
     [
       'kit/rate/windows.ts',
@@ -35,13 +35,13 @@ export const counterMutants: readonly Mutant[] = [
     ['test/kit/rate-limiter.slow.test.ts', 'a process whose clock is ahead does not end a window early'],
   ),
   mutant(
-    'CNT5',
+    'BND5',
     'a TTL lease of more than 30 days can be renewed',
     ['kv/operations/lease-access.ts', 'lease.ttlMs !== kvLimits.leaseTtlMsMax', 'lease.ttlMs < kvLimits.leaseTtlMsMax'],
     [longTtls, 'keys with the longest TTL share a lease that cannot be renewed, and a longer TTL is refused'],
   ),
   mutant(
-    'CNT6',
+    'BND6',
     'a backup with a long TTL has a version whose readers drop its key',
     ['backup/header.ts', '&& byte === 1', '&& byte === 2'],
     [
@@ -50,7 +50,7 @@ export const counterMutants: readonly Mutant[] = [
     ],
   ),
   mutant(
-    'CNT7',
+    'BND7',
     'a copy shortens a deadline to the longest ttlMs',
     ['client/leases/copied-ttl.ts', 'storeLimits.longLeaseTtlMsMax', 'storeLimits.keyTtlMsMax'],
     [
@@ -59,7 +59,7 @@ export const counterMutants: readonly Mutant[] = [
     ],
   ),
   mutant(
-    'CNT8',
+    'BND8',
     'a count includes the entry of a record that was deleted and written again with another key',
     ['client/collections/indexes/snapshot.ts', "'<': sinceRevision + 1", "'<': sinceRevision + 1_000"],
     ['test/client/indexes/admin-queries.test.ts', 'count leaves out stale entries'],
