@@ -16,7 +16,7 @@ export const counterMutants: readonly Mutant[] = [
     'BND2',
     'a later increment of a transaction drops the bounds of an earlier one',
     ['client/transactions/write-buffer.ts', 'mergeBounds(key, before.bounds, by, bounds)', 'bounds'],
-    [bounded, 'transact checks each bound where it stands, and does not run again'],
+    [bounded, 'transact checks each bound where it stands, and does not run again: before a decrement'],
   ),
   mutant(
     'BND3',
@@ -46,7 +46,7 @@ export const counterMutants: readonly Mutant[] = [
     ['backup/header.ts', '&& byte === 1', '&& byte === 2'],
     [
       'test/kv/ttl-leases.test.ts',
-      'fit into the header, which needs a new version only if it is large or has a long TTL lease',
+      'fit into the header, which needs a new version only if it is large or has a long TTL lease: longLeases 2',
     ],
   ),
   mutant(
