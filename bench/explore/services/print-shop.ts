@@ -80,7 +80,7 @@ async function sellPosters(world: ExploreWorld): Promise<void> {
     printer: world.partner('printer', { print: (order: string) => void printed.add(order) }),
     carrier: world.partner('carrier', { post: (order: string) => (posted.add(order), `parcel of ${order}`) }),
   };
-  const names = ['ada', 'bob', 'cyd', 'dan', 'eve', 'fay', 'gus'];
+  const names = ['ada', 'bob', 'cyd', 'dan', 'eve', 'fay', 'gus', 'hal', 'ida', 'jon'];
   await world.kv.put('stock/owl', String(names.length));
   const call = world.service('print-shop', (kv) => startShop(kv, partners));
 

@@ -16,7 +16,7 @@ import type { Runner } from './runner.js';
 import { toPlan, type Trial } from './trials.js';
 
 /** How many runs a default search gives to pairs and further occurrences after its required trials. */
-const sampleRunCounts = { pooled: 4, alone: 50 } as const;
+const sampleRunCounts = { pooled: 3, alone: 50 } as const;
 /** From how many of the best samples a pool is filled. */
 const sampleChoiceCount = 100;
 const poolSizeMin = 3;

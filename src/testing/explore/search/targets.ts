@@ -108,7 +108,8 @@ export function groupByKind(targets: readonly Target[]): Map<RequestKind, Target
  */
 export function chooseOccurrences(occurrences: readonly Target[]): Target[] {
   // The contents of webhooks are unknown, so any two may differ.
-  if (occurrences[0]?.recorded.role === 'webhook') return occurrences.slice(0, occurrencesWithCallersMax);
+  if (occurrences[0]?.recorded.role === 'webhook')
+    return occurrences.toSpliced(occurrencesMax, Math.max(0, occurrences.length - occurrencesMax - 1));
   const usual = [...occurrences.slice(0, usualOccurrences - 1), ...occurrences.slice(-1)];
   const chosen = new Set(usual);
   const traits = [
