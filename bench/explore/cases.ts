@@ -43,11 +43,12 @@ const optionsByBug: Readonly<Record<string, ExploreOptions>> = {
   'no-clock-leeway': { include: ['clockSkew'] },
 };
 
-/** The bugs that the calls of their scenario expose even in the run without faults. */
+/** The bugs that the calls of their scenario expose even in the run without faults, at least with some seeds. */
 const bugsWithoutFault: ReadonlySet<string> = new Set([
   'duplicate-signup',
   'session-cached-per-process',
   'session-resurrected',
+  'webhook-out-of-order',
   'coupon-over-limit',
   'credits-overspent',
 ]);

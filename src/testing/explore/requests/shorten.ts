@@ -36,16 +36,18 @@ export function shortenAmong(text: string, others: Iterable<string>, lengthMax: 
       const known = new Set(otherParts);
       const differing = [...parts.keys()].filter((at) => !known.has(parts[at] ?? ''));
       return { other, otherParts, differing, commonLength: countCommon(text, other) };
-    });
+    })
+    .filter(({ differing, commonLength }) => differing.length < parts.length || commonLength > lengthMax / 2);
   const [closest] = comparisons.sort(
     (a, b) => a.differing.length - b.differing.length || b.commonLength - a.commonLength,
   );
   if (closest === undefined || closest.differing.length === 0) return excerpt(text, closest?.other, lengthMax);
   const kept = new Map<number, string>();
+  const partLengthMax = Math.floor(lengthMax / Math.min(2, parts.length)) - 2;
   let leftLength = lengthMax;
   for (const at of new Set([...closest.differing, ...parts.keys()])) {
     const part = parts[at] ?? '';
-    const shown = closest.differing.includes(at) ? excerpt(part, closest.otherParts[at], lengthMax >> 1) : part;
+    const shown = closest.differing.includes(at) ? excerpt(part, closest.otherParts[at], partLengthMax) : part;
     if (shown.length > leftLength) continue;
     kept.set(at, shown);
     leftLength -= shown.length + 2;

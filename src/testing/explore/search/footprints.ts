@@ -39,7 +39,10 @@ export class Footprints {
 
   find(target: Target, form: FaultForm): Footprint {
     const { recorded } = target;
-    const position = this.positionByRequest.get(recorded) ?? 0;
+    // Any earlier fault could move the watch to another instance, as by a change of leader.
+    const needsWholeRun =
+      form.kind === 'compaction' && (target.isOwnKeyWatchedBySender || target.isOwnKeyWatchedByOthers);
+    const position = needsWholeRun ? -1 : (this.positionByRequest.get(recorded) ?? 0);
     const isInCall = recorded.attempt !== undefined;
     const work = isInCall ? placeOf(recorded) : `the background of ${recorded.service}`;
     return {
@@ -64,7 +67,7 @@ export class Footprints {
     if (role === 'renewal') return kind === 'crashBefore' ? position : Infinity;
     if (!hasOwnKey) return position;
     const isWatched = isOwnKeyWatchedByOthers || isOwnKeyWatchedBySender;
-    if (variant === 'watchers' || variant === 'ownWatch') return isWatched ? Infinity : position;
+    if (isWatched && (kind === 'compaction' || variant === 'watchers')) return Infinity;
     if (kind === 'compaction') return attempt === undefined && this.hasOwnWatch ? Infinity : position;
     const actsLate = kind === 'freeze' || (variant === 'long' && kind !== 'partnerError');
     if (!actsLate) return position;
