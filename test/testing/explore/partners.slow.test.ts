@@ -151,23 +151,26 @@ describe('a partner that stays down', () => {
     await search(payment(retrying(Infinity, () => 1_000)), down);
   });
 
-  test('does not outlast the attempts of a task', async () => {
-    await search(async (world) => {
-      let chargeCount = 0;
-      const bank = world.partner('bank', { charges: { create: () => void chargeCount++ } });
-      const call = world.service(
-        'shop',
-        (kv) => {
-          const charges = task(kv, 'charges/', { input: z.null() });
-          charges.work(() => bank.charges.create()).on('error', () => undefined);
-          return charges;
-        },
-        { instances: 1 },
-      );
-      await call((charges) => charges.start(null));
-      await world.settle();
-      expect(chargeCount).toBe(1);
-    }, down);
+  test('does not outlast the attempts of a task, not even with a second fault', async () => {
+    await search(
+      async (world) => {
+        let chargeCount = 0;
+        const bank = world.partner('bank', { charges: { create: () => void chargeCount++ } });
+        const call = world.service(
+          'shop',
+          (kv) => {
+            const charges = task(kv, 'charges/', { input: z.null() });
+            charges.work(() => bank.charges.create()).on('error', () => undefined);
+            return charges;
+          },
+          { instances: 1 },
+        );
+        await call((charges) => charges.start(null));
+        await world.settle();
+        expect(chargeCount).toBe(1);
+      },
+      { ...only('partnerError'), thorough: true },
+    );
   });
 });
 

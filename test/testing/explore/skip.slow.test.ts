@@ -92,5 +92,6 @@ test('a long sleep skips, but a long time limit does not', () =>
 test('a sleep that no timer can hold, and an invalid skip, fail at once', () =>
   runOnce(async (world) => {
     await expect(sleep(30 * dayMs)).rejects.toThrow(`call world.skip(${30 * dayMs})`);
+    await expect(world.kv.clock.sleep(30 * dayMs)).rejects.toThrow('call world.skip');
     await expect(world.skip(-1)).rejects.toThrow('skip takes 0 ..');
   }));

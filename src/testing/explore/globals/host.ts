@@ -60,7 +60,7 @@ export interface HostEvents {
   shareEvent?(event: string, parameters: readonly unknown[]): boolean;
   /** The user's code has set a timer. */
   onTimerSet(delayMs: number, isOver: () => boolean): void;
-  /** The user's code has given a timer a delay that Node replaces by a millisecond. */
+  /** The user's code has given a timer a delay of more than 24 days, which none can hold. */
   onTimerOverflow?(delayMs: number): void;
   /** The user's code will never return to the event loop. */
   onHang(reason: string): void;

@@ -3,6 +3,7 @@
 import type { ClientEngine } from '../../../client/engine/engine.js';
 import type { ClientClock } from '../../../client/runtime/clock-types.js';
 import { createClientClock } from '../../../client/runtime/clock.js';
+import { timeoutMsMax } from '../../../wire/limits.js';
 import { timerSource } from '../globals/calendar.js';
 import { currentHost, findCallSite, hostContext, type Host } from '../globals/host.js';
 import { captureCallSite } from '../requests/call-sites.js';
@@ -13,7 +14,7 @@ type HostEngine = ClientEngine & { readonly host: Host };
 export function createHostClock(stage: Stage, engine: HostEngine): ClientClock {
   const { calendar } = stage.cluster;
   const nowMs = (): number => engine.nowMs() + calendar.skippedMs;
-  return createClientClock({
+  const clock = createClientClock({
     nowMs,
     wallMs: () => {
       // The kit reads the clock while its caller is still on the stack.
@@ -26,6 +27,14 @@ export function createHostClock(stage: Stage, engine: HostEngine): ClientClock {
     endCallerWait: () => engine.endCallerWait(),
     setDeadline: (atMs, done) => setDeadline(stage, engine, Math.round((atMs - nowMs()) * 1_000) / 1_000, done),
   });
+  const sleepTooLong: ClientClock['sleep'] = async (delayMs, options) => {
+    currentHost()?.events.onTimerOverflow?.(delayMs);
+    return clock.sleep(delayMs, options);
+  };
+  return {
+    ...clock,
+    sleep: (delayMs, options) => (delayMs > timeoutMsMax ? sleepTooLong : clock.sleep)(delayMs, options),
+  };
 }
 
 function setDeadline(stage: Stage, engine: HostEngine, delayMs: number, done: (isClosed: boolean) => void): () => void {

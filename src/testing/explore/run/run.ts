@@ -4,6 +4,7 @@ import { KvorumError } from '../../../base/errors.js';
 import { describeArgument, invalidArgumentError } from '../../../client/arguments.js';
 import type { KvorumClient } from '../../../client/client.js';
 import { defaultCallTimeoutMs } from '../../../client/engine/limits.js';
+import { timeoutMsMax } from '../../../wire/limits.js';
 import { checkSkipMs } from '../../cluster/arguments.js';
 import { hasTtlLeases } from '../../cluster/ttl-aging.js';
 import { chooseDateConstructor } from '../globals/date-class.js';
@@ -298,7 +299,7 @@ class Run {
       onTimerSet: (delayMs, isOver) => this.onOwnTimer(delayMs, isOver),
       onTimerOverflow: (delayMs) => {
         throw invalidArgumentError(
-          `a timer of ${delayMs} ms fires at once in Node; call world.skip(${delayMs}) instead`,
+          `a timer can wait for at most ${timeoutMsMax} ms; call world.skip(${delayMs}) instead`,
         );
       },
     };

@@ -84,7 +84,8 @@ export class Agenda {
     this.planStickyCallers(trials, outcome);
     if (outcome.plan.stickyCaller === true) return;
     const targets = this.catalog.listTargets(outcome);
-    const aftermaths = listAftermaths(trials, outcome, targets).map((aftermath) => {
+    const extensible = trials.filter(({ chain }) => chain.every(({ form }) => isCombinable(form)));
+    const aftermaths = listAftermaths(extensible, outcome, targets).map((aftermath) => {
       const { trial } = aftermath;
       return { ...aftermath, trial: { ...trial, plan: { ...trial.plan, outageMs: outcome.plan.outageMs } } };
     });
@@ -102,7 +103,7 @@ export class Agenda {
     for (const [kind, [first]] of groupByKind(aftermath.later)) {
       const situation = `kind ${kind.id}`;
       if (first === undefined || !this.isNew(situation)) continue;
-      for (const form of this.listForms(first, 0)) {
+      for (const form of this.listForms(first, 0).filter(isCombinable)) {
         const rank = rankOf(form, first) + rankOffsets.recovery;
         this.required.push({ ...toLaterTrial(aftermath, first, form, rank), situation });
       }
@@ -216,10 +217,12 @@ export class Agenda {
       if (target === undefined) return [];
       const closeness = (target.kind === trial.kind ? 2 : 1) / (1 + position / 4);
       const weight = closeness * (target.hasOwnKey && isAction(target.recorded.role) ? 1 : 0.3);
-      return this.listForms(target, 1).map((form) => {
-        const isCostly = trial.plan.nodes > 1 || needsFollowers(form);
-        return { target, form, rank: this.samples.drawRank(isCostly ? weight / 5 : weight) };
-      });
+      return this.listForms(target, 1)
+        .filter(isCombinable)
+        .map((form) => {
+          const isCostly = trial.plan.nodes > 1 || needsFollowers(form);
+          return { target, form, rank: this.samples.drawRank(isCostly ? weight / 5 : weight) };
+        });
     });
     const best = candidates.sort((a, b) => a.rank - b.rank).slice(0, pairsPerRunMax);
     this.samples.add(best.map(({ target, form, rank }) => toLaterTrial(aftermath, target, form, rank)));
@@ -230,4 +233,9 @@ export class Agenda {
     this.plannedSituations.add(situation);
     return true;
   }
+}
+
+/** A partner's outage takes four of the five attempts that a task has by default, so any other fault would end it. */
+function isCombinable({ kind, variant }: FaultForm): boolean {
+  return kind !== 'partnerError' || variant !== 'long';
 }
