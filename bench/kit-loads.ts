@@ -59,9 +59,11 @@ export function kvorumLoads(kv: Kvorum, nodes: readonly NodeProcess[]): KitLoad[
     });
     return last;
   };
-  const work = async (count: number, handler: TaskHandler<unknown, unknown>): Promise<void> => {
+  const work = async (count: number, handler: TaskHandler<unknown, unknown>, groupCount?: number): Promise<void> => {
     const jobs = task(kv, newPrefix(), { input: Payload });
-    await repeat(count, () => jobs.start(payload));
+    await repeat(count, (n) =>
+      jobs.start(payload, groupCount === undefined ? {} : { group: `tenant${n % groupCount}` }),
+    );
     const { tick, done } = countdown(count);
     const worker = jobs.work(async (input, context) => (await handler(input, context), tick()), {
       parallel: inFlight,
@@ -90,6 +92,7 @@ export function kvorumLoads(kv: Kvorum, nodes: readonly NodeProcess[]): KitLoad[
       },
     },
     { name: 'task', run: (count) => work(count, () => undefined) },
+    { name: 'task in 1,000 groups', run: (count) => work(count, () => undefined, 1_000) },
     {
       name: 'saga',
       run: (count) =>

@@ -42,7 +42,7 @@ export type {
   Service,
   ServiceRegistration,
 } from './service/types.js';
-export { Retry, TaskError, type RetryErrorOptions } from './task/stored/errors.js';
+export { Postpone, Retry, TaskError, type PostponeOptions, type RetryErrorOptions } from './task/stored/errors.js';
 export { once, type Once, type OnceOptions } from './task/once.js';
 export type {
   ScheduleOptions,
@@ -62,10 +62,13 @@ export type {
   DeadLetterPage,
   DeadLetterSelection,
   DiscardOptions,
+  GroupOptions,
   Handle,
   InspectOptions,
+  LimitChanges,
   MessageReport,
   OverdueHandler,
+  PurgeOptions,
   QueueLimitChanges,
   QueueLimits,
   QueueLimitStatus,

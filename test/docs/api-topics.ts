@@ -41,7 +41,7 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic(
       'Run tasks and sagas',
       'task Task TaskContext Handle',
-      /Task(?!s$|Wait)|^(Work|Start|Retry|Step|Undo|Confirm|DeadLetter|Inspect|ValuePreview|Queue|Discard|Skipped|Overdue)/,
+      /Task(?!s$|Wait)|^(Work|Start|Retry|Step|Undo|Confirm|DeadLetter|Inspect|ValuePreview|Queue|Discard|Skipped|Overdue|Group|Purge|Postpone|LimitChanges)/,
     ),
     topic('Wait and schedule', 'ReceiveOptions ScheduleOptions', /^(Send|MessageReport|Child|Schedule|TaskWait)/),
     topic(

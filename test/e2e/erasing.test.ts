@@ -41,7 +41,7 @@ test('an encrypted field never reaches the disk, and a rebuild removes what was 
     expect(code, stderr).toBe(0);
   };
   const { server, kv } = await start(before);
-  expect(await runExamples('guides/erasing.md', [address])).toEqual(['7 Harbour Lane', 'undefined']);
+  expect(await runExamples('guides/erasing.md', [address])).toEqual(['1 1 0', '7 Harbour Lane', 'undefined']);
 
   const signups = log(kv, 'signups/', { Joined: { schema: z.instanceof(Uint8Array), codec: 'raw' } });
   await signups.append('42', [{ type: 'Joined', data: new Uint8Array(marker('event')) }], { expected: 0 });

@@ -193,6 +193,27 @@ test('kvorum task pauses, limits and resumes a queue, and sends a message', asyn
   await worker.close();
 });
 
+test('kvorum task lists, limits, pauses, cancels and purges a group', async () => {
+  const hooks = task(running.client, 'hooks/', { input: z.string() });
+  await hooks.start('x', { id: 'a', group: 'acme', priority: 3 });
+  await hooks.start('x', { id: 'b', group: 'other' });
+  expect(await linesOf('task list hooks/ --group acme')).toEqual([expect.stringMatching(/^a\tready\t.*\tacme\t3$/)]);
+  expect(await linesOf('task show hooks/ a')).toEqual(
+    expect.arrayContaining(['group         acme', 'priority      3']),
+  );
+  expect(await linesOf('task limit hooks/ --per-group --running 2')).toEqual([
+    'active, at most 2 running in each group; running 0, ready 2, workers 0',
+  ]);
+  expect(await linesOf('task pause hooks/ --group acme')).toEqual([
+    'paused, at most 2 running; running 0, ready 1, workers 0',
+  ]);
+  for (const line of ['cancel hooks/', 'cancel hooks/ b --group acme', 'purge hooks/'])
+    expect(await run(`task ${line}`)).toMatchObject({ code: 2 });
+  expect(await linesOf('task cancel hooks/ --group acme')).toEqual(['cancelled 1']);
+  expect(await linesOf('task purge hooks/ --group acme')).toEqual(['purged 1']);
+  expect(await hooks.counts()).toMatchObject({ ready: 1, ended: 0 });
+});
+
 test('kvorum task shows why a saga failed, and pages and changes dead letters', async () => {
   await failSagas('sagas/', ['a', 'b', 'c']);
   const shown = (await linesOf('task show sagas/ a --max-length 4')).join('\n');

@@ -15,6 +15,9 @@ test('the examples of the guide to tasks print what their comments say', async (
   expect(await runExamples('guides/tasks.md', endpoints)).toEqual([
     'sent in attempt 2',
     'delayed true',
+    '2',
+    '0',
+    '2 2',
     'dead ada is not an address',
     '{"to":"ada"}',
     'true',

@@ -168,7 +168,6 @@ test.for<[string, (kv: Kvorum) => Promise<unknown>]>([
   ["codec: 'msgpack'", (kv) => task(kv, 'a/', { input: z.any() }).start([1n])],
   ['at: kv.clock.wallMs() + delayMs', (kv) => jobsOf(kv).start('', { delay: 1 } as never)],
   ['for a delay, give at:', (kv) => jobsOf(kv).start('', { delayMs: 1 } as never)],
-  ['a queue of their own', (kv) => jobsOf(kv).start('', { priority: 1 } as never)],
   ['use everyMs', (kv) => jobsOf(kv).schedule('a', { cron: '*/5 * * * * *', input: '' })],
 ])('an error names the remedy: %s', ([remedy, call]) => withCluster((kv) => expect(call(kv)).rejects.toThrow(remedy)));
 
@@ -238,7 +237,7 @@ const withExtra = (fn: (...args: never[]) => unknown, ...args: unknown[]) => fn(
 
 test.for<[string, (kv: Kvorum) => unknown]>([
   ['task', (kv) => withExtra(task, kv, 'a/', { input: z.string() }, vi.fn())],
-  ['list', (kv) => withExtra(eventsOf(kv).tasks('a').list, 'dead', { key: 'a' })],
+  ['list', (kv) => withExtra(eventsOf(kv).tasks('a').list, 'dead', {}, { key: 'a' })],
   ['pause', (kv) => withExtra(eventsOf(kv).tasks('a').pause, 'tenant')],
   ['result', (kv) => withExtra(jobsOf(kv).handle('a').result, {}, vi.fn())],
   ['cancel', (kv) => withExtra(jobsOf(kv).handle('a').cancel, { ifState: 'ready' })],

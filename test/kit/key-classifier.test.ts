@@ -28,8 +28,12 @@ async function useQueue(f: Fixture): Promise<void> {
   await jobs.handle('parent').discard({ force: true });
   await jobs.start('plain', { id: 'later', at: kv.clock.wallMs() + 60_000 });
   await f.c.advance(200);
+  await jobs.limit({ perGroup: { starts: 5, perMs: 60_000 } });
+  await jobs.limit({ running: 2 }, { group: 'acme' });
   await jobs.pause();
   await jobs.start('plain');
+  await jobs.start('plain', { group: 'acme', priority: 1 });
+  await f.c.advance(200);
   await kv.undo((await kv.delete({ prefix: 'jobs/q/' })).revision);
   await f.c.advance(2_000);
 }
@@ -65,4 +69,12 @@ test('every key of a queue, a log and once is attributed to its prefix, and no o
     if (found) seen[found.kind].add(/^[a-z]+\/?/.exec(found.rest)![0]);
   }
   expect(seen).toEqual({ queue: new Set(namesByKind.queue), log: new Set(namesByKind.log) });
+});
+
+test('a start with a group reveals its queue, before and after it has its stamp', () => {
+  for (const stamp of ['', '0'.repeat(20)]) {
+    const classifier = new KeyClassifier();
+    classifier.learn(`hooks/q/g/acme\0f4240${stamp}`);
+    expect(classifier.classify('hooks/g/acme\0a')).toMatchObject({ kind: 'queue', prefix: 'hooks/' });
+  }
 });

@@ -57,16 +57,21 @@ export async function getTasks(
   kv: KvorumClient,
   prefix: string,
   { state, limit = 100, after }: DeadLetterOptions & { readonly state: TaskState | 'blocked' },
+  group: string | undefined,
 ): Promise<object> {
+  if (state === 'blocked' && group !== undefined)
+    throw invalidArgumentError(
+      'the state blocked cannot be combined with group; look for blockedBy in the other states',
+    );
   const admin = new TaskAdmin(kv, prefix);
   const afterKey = after === undefined ? undefined : prefix + Buffer.from(after, 'base64url').toString();
   const { tasks, more, lastKey } = await (state === 'blocked'
     ? admin.listBlocked(limit, examinedTasksMax, afterKey)
-    : admin.listBounded(state, limit, scannedTasksMax, afterKey));
+    : admin.listBounded(state, limit, scannedTasksMax, afterKey, group));
   const next = lastKey && Buffer.from(lastKey.slice(prefix.length)).toString('base64url');
   const [{ counts, stuck }, { isPaused, overdue }] = await Promise.all([
-    admin.countsBounded(scannedTasksMax),
-    admin.limits(),
+    admin.countsBounded(scannedTasksMax, group),
+    admin.limits(group === undefined ? {} : { group }),
   ]);
   return { counts, stuck, isPaused, overdue, tasks, more, next };
 }
@@ -149,6 +154,24 @@ export async function applyTaskAction(
       ? taskNotFoundMessage(prefix, id)
       : `cannot ${action} the task ${JSON.stringify(id)}, because it is ${status.state}`;
   throw new KvorumError('CONFLICT', message);
+}
+
+interface GroupRequest extends DiscardOptions {
+  readonly prefix: string;
+  readonly group: string;
+  readonly action: 'pause' | 'resume' | 'cancel' | 'purge';
+  readonly after?: string | undefined;
+}
+
+export async function applyGroupAction(kv: KvorumClient, given: GroupRequest): Promise<object> {
+  const { prefix, group, action, force, after } = given;
+  if (force === true && action !== 'purge') throw invalidArgumentError(`force applies only to purge, not to ${action}`);
+  const admin = new TaskAdmin(kv, prefix);
+  const slice = { after, limit: examinedTasksMax };
+  if (action === 'cancel') return admin.cancelGroup({ group }, slice);
+  if (action === 'purge') return admin.purge({ group, force }, slice);
+  await admin[action]({ group });
+  return {};
 }
 
 export async function getServices(kv: KvorumClient, prefix: string): Promise<object> {

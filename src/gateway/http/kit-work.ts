@@ -97,6 +97,8 @@ export interface StartTaskRequest {
   readonly version?: number | undefined;
   readonly key?: string | undefined;
   readonly at?: number | undefined;
+  readonly group?: string | undefined;
+  readonly priority?: number | undefined;
 }
 
 export async function startTask(
@@ -105,7 +107,7 @@ export async function startTask(
   prefix: string,
   given: StartTaskRequest,
 ): Promise<KitResponse> {
-  const { id = newId(client), input, version, key, at } = given;
+  const { id = newId(client), input, version, key, at, group, priority } = given;
   const formats = {
     inputFormat: createValueSerializer(jsonSpec(version), 'input'),
     outputFormat: schemalessSerializer,
@@ -119,7 +121,7 @@ export async function startTask(
     async (kv, respondWith) => {
       respondWith({ ...generated, isNew: true });
       const queue = new TaskQueueClient(kv, prefix, formats, parseRetryOptions({}));
-      const isNew = await queue.startWithTrace(input, { id, key, at }, traceSourceOf(context));
+      const isNew = await queue.startWithTrace(input, { id, key, at, group, priority }, traceSourceOf(context));
       respondWith({ ...generated, isNew });
     },
   );

@@ -56,7 +56,6 @@ const delayAdvice = 'for a delay, give at: kv.clock.wallMs() + delayMs';
 const adviceByForeignOption = new Map([
   ['start delay', delayAdvice],
   ['start delayMs', delayAdvice],
-  ['start priority', 'tasks have no priorities, so give urgent ones a queue of their own, with its own workers'],
   ['start jobId', 'use id'],
   ['start repeat', 'use schedule() of the queue'],
   ['start attempts', 'attempts is an option of task(), for the whole queue'],

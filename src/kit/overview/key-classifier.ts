@@ -39,7 +39,10 @@ const serviceInstance = { key: /[\da-f]{32}$/, value: /^\{"address":/ };
 
 /** The key of a request has no stamp yet. */
 const revealingShapes: Readonly<Record<KitKind, readonly Shape[]>> = {
-  queue: [{ key: below('q/[\\da-f]/(?:[\\da-f]{20})?|(?:x|at|ct)/0[\\da-f]{11}.+') }, workerRegistration],
+  queue: [
+    { key: below('q/(?:[\\da-f]/|g/[^\\0]*\\0[\\da-f]{5})(?:[\\da-f]{20})?|(?:x|at|ct)/0[\\da-f]{11}.+') },
+    workerRegistration,
+  ],
   log: [{ key: below('e/[\\da-f]{20}') }, { key: below('e/'), value: /^\{"id":.*"timeMs":/ }, logSettings],
 };
 

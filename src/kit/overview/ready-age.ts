@@ -8,6 +8,7 @@ import { hasNeverRun } from '../task/stored/first-run.js';
 import { parseTimedKey, queuePartitionCount, revisionStampDigits, type TaskKeys } from '../task/stored/layout.js';
 import { parseQueueEntry, parseTaskRecord } from '../task/stored/records.js';
 import type { TaskCounts } from '../task/types.js';
+import { readBacklogHeads } from './backlog-heads.js';
 import type { ReadyWaiters } from './ready-waiters.js';
 
 export interface MeasuredAge {
@@ -56,7 +57,9 @@ async function measureOldestReadyAge(
     return kv.range({ prefix, after: lastLeadingKeyByPartition.get(prefix), limit: 1 }).all();
   };
   const heads = (await Promise.all(Array.from({ length: queuePartitionCount }, readHead))).flat();
-  return measureOldestEntry(kv, layout, heads, nowMs);
+  const backlogs = await readBacklogHeads(kv, layout);
+  const { ageMs, isTruncated } = await measureOldestEntry(kv, layout, [...heads, ...backlogs.heads], nowMs);
+  return { ageMs, isTruncated: isTruncated || backlogs.isTruncated };
 }
 
 /** How long the oldest of some ready or waiting tasks has been in its state. */

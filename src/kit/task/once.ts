@@ -17,8 +17,9 @@ import { ClusterClock } from '../common/cluster-clock.js';
 import { retryUntilResponse } from '../common/commit.js';
 import { fingerprint } from '../common/ids.js';
 import { kitLimits } from '../common/limits.js';
+import { readPages } from '../common/pages.js';
 import { encodeRequiredResult, schemalessSerializer } from '../common/values.js';
-import { TaskKeys } from './stored/layout.js';
+import { TaskKeys, timedKey } from './stored/layout.js';
 import { buildMoveToEnd } from './stored/moves.js';
 import { parseTaskRecord } from './stored/records.js';
 import { encodeKeptIndexValue, expiredIndexKey, Sweeper } from './queue/sweeper.js';
@@ -37,12 +38,14 @@ export interface OnceOptions {
  * then `reusedId`; if it is `contention`, the call may be retried. If `fn` throws, nothing is recorded. After the
  * outcome `unknown`, call it again with the same id.
  */
-export type Once = <Result>(
-  id: string,
-  input: unknown,
-  fn: TransactionFunction<Result>,
-  options?: TransactOptions,
-) => Promise<Result>;
+export interface Once {
+  <Result>(id: string, input: unknown, fn: TransactionFunction<Result>, options?: TransactOptions): Promise<Result>;
+  /**
+   * Deletes the records whose ids begin with `idPrefix`, and returns their number. Those ids can then be used again. The
+   * prefix must end in a separator, such as `acme/`. It is safe to repeat after an error.
+   */
+  purge(idPrefix: string): Promise<number>;
+}
 
 /**
  * Returns a function that applies a transaction once per id. Its records are stored under `prefix`, and later
@@ -99,7 +102,7 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
     return payload;
   }
 
-  return takingAtMost(
+  const run = takingAtMost(
     'the function of once',
     4,
     async <Result>(id: string, input: unknown, fn: TransactionFunction<Result>, given?: TransactOptions) => {
@@ -113,6 +116,30 @@ export function once(kv: Kvorum, prefix: string, options: OnceOptions = {}): Onc
       return schemalessSerializer.decode(layout.recordPrefix + id, response) as Result;
     },
   );
+  const purge = takingAtMost('purge', 1, async (idPrefix: string) =>
+    keepFences(kv, () => purgeRecords(kv, layout, checkPrefix(idPrefix))),
+  );
+  return Object.assign(run, { purge });
+}
+
+async function purgeRecords(kv: Kvorum, layout: TaskKeys, idPrefix: string): Promise<number> {
+  let deletedCount = 0;
+  for (let isComplete = false; !isComplete;) {
+    isComplete = true;
+    for await (const page of readPages(kv, { prefix: layout.recordPrefix + idPrefix })) {
+      const compare = page.map(({ keyText, modRevision }) => ({ key: keyText, modRevision }));
+      const success = page.flatMap((entry) => {
+        const { endedMs = 0 } = parseTaskRecord(entry).header;
+        const id = entry.keyText.slice(layout.recordPrefix.length);
+        return [{ delete: entry.keyText }, { delete: timedKey(layout.ended, endedMs, id) }];
+      });
+      const { response } = await retryUntilResponse(kv, () => kv.txn({ compare, success }));
+      // Otherwise a sweep or a new call has changed one of the records.
+      if (response.succeeded) deletedCount += page.length;
+      else isComplete = false;
+    }
+  }
+  return deletedCount;
 }
 
 /** Returns a function that sweeps in the background, unless a sweep is running or not yet due. */

@@ -14,6 +14,15 @@ export interface ScheduleTiming {
 export interface ScheduleOptions<Input = unknown> extends ScheduleTiming {
   /** The input of every run. */
   readonly input: Input;
+  /**
+   * Runs each time that was missed, oldest first and one after the other, up to this many; older ones are skipped.
+   * 1 to 1,000. By default, all missed times become one run.
+   */
+  readonly catchUp?: number | undefined;
+  /** The group of every run. A purge of that group removes the schedule. */
+  readonly group?: string | undefined;
+  /** The priority of every run. */
+  readonly priority?: number | undefined;
 }
 
 /** A stored schedule. Times are Unix milliseconds. */
@@ -21,12 +30,15 @@ export interface ScheduleStatus extends ScheduleTiming {
   readonly name: string;
   /** The `code` of the process that defined it. */
   readonly code: number;
-  /** When it fires next. A time in the past means that the queue has no worker that can fire it. */
+  /** When it fires next. A time in the past means that it is catching up, or that no worker can fire it. */
   readonly nextMs: number;
   /** The id of the latest task that it started. */
   readonly lastTaskId?: string | undefined;
-  /** How many times were skipped because the previous run had not finished. */
+  /** How many times got no run, because no worker was there or the previous run had not finished. */
   readonly skipped: number;
+  readonly catchUp?: number | undefined;
+  readonly group?: string | undefined;
+  readonly priority?: number | undefined;
 }
 
 /** Selects a page of schedules, which are ordered by name. */

@@ -38,7 +38,9 @@ import type {
   DeadLetterOptions,
   DeadLetterPage,
   DeadLetterSelection,
+  GroupOptions,
   Handle,
+  PurgeOptions,
   QueueLimitChanges,
   QueueLimitStatus,
   RetryTaskOptions,
@@ -193,28 +195,36 @@ export class TaskQueueClient<Input = unknown, Result = unknown, Value = Input, O
     return readSchedules(this.#queue.kv, this.#queue.layout, options);
   }
 
-  list(state: TaskState): TaskList {
-    return this.#admin.list(state);
+  list(state: TaskState, options?: GroupOptions): TaskList {
+    return this.#admin.list(state, options);
   }
 
-  counts(): Promise<TaskCounts> {
-    return this.#admin.counts();
+  counts(options?: GroupOptions): Promise<TaskCounts> {
+    return this.#admin.counts(options);
   }
 
-  limit(limits: QueueLimitChanges): Promise<void> {
-    return this.#write(() => this.#admin.limit(limits));
+  async cancel(options: Required<GroupOptions>): Promise<number> {
+    return (await this.#write(() => this.#admin.cancelGroup(options))).changed;
   }
 
-  limits(): Promise<QueueLimitStatus> {
-    return this.#admin.limits();
+  async purge(options: PurgeOptions): Promise<number> {
+    return (await this.#write(() => this.#admin.purge(options))).changed;
   }
 
-  pause(): Promise<void> {
-    return this.#write(() => this.#admin.pause());
+  limit(limits: QueueLimitChanges, options?: GroupOptions): Promise<void> {
+    return this.#write(() => this.#admin.limit(limits, options));
   }
 
-  resume(): Promise<void> {
-    return this.#write(() => this.#admin.resume());
+  limits(options?: GroupOptions): Promise<QueueLimitStatus> {
+    return this.#admin.limits(options);
+  }
+
+  pause(options?: GroupOptions): Promise<void> {
+    return this.#write(() => this.#admin.pause(options));
+  }
+
+  resume(options?: GroupOptions): Promise<void> {
+    return this.#write(() => this.#admin.resume(options));
   }
 
   deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage> {
@@ -249,14 +259,16 @@ rejectExtraArguments<Task<unknown>>(
     schedule: 2,
     unschedule: 1,
     schedules: 1,
-    counts: 0,
-    limit: 1,
-    limits: 0,
-    pause: 0,
-    resume: 0,
+    counts: 1,
+    cancel: 1,
+    purge: 1,
+    limit: 2,
+    limits: 1,
+    pause: 1,
+    resume: 1,
     deadLetters: 1,
     retryDead: 1,
     discardDead: 1,
   },
-  { in: 1, handle: 1, work: 2, list: 1 },
+  { in: 1, handle: 1, work: 2, list: 2 },
 );

@@ -16,12 +16,15 @@ import type { ScheduleOptions, SchedulePage, SchedulePageOptions } from './sched
 
 /** How many times and how long a task's handler may run. The workers' values apply. */
 export interface RetryOptions {
-  /** How many times the handler, or each step, is tried. 1 to 1,000,000; default 5. */
+  /** How many times the handler, or each step, is tried. 1 to 1,000,000; default 5, or one more than `backoffMs` lists. */
   readonly attempts?: number | undefined;
   /** The time limit of one attempt of the handler, or of one step. Default 60,000. */
   readonly timeoutMs?: number | undefined;
-  /** The delay before the second attempt. It doubles with each attempt, up to a minute. Default 1,000. */
-  readonly backoffMs?: number | undefined;
+  /**
+   * The delay before the second attempt, which doubles with each attempt up to a minute. Or a list of up to 100 delays,
+   * one for each retry, whose last repeats. A delay is at most 24 days, and up to a quarter is added at random. Default 1,000.
+   */
+  readonly backoffMs?: number | readonly number[] | undefined;
   /**
    * How long a finished task's id and result are kept. The longest value among the workers applies. At least
    * 600,000; default one day.
@@ -59,6 +62,22 @@ export interface StartOptions {
   readonly key?: string | undefined;
   /** The earliest time at which it runs, as a date or in Unix milliseconds. A time more than 20 years ago is refused, except 0. Default: now. */
   readonly at?: Date | number | undefined;
+  /** Groups that have ready tasks take turns. Its children inherit it. At most 256 bytes. Default: none. */
+  readonly group?: string | undefined;
+  /** Within a group, or among the tasks without one, a higher priority goes first. Its children inherit it. 0 to 1,000,000; default 0. */
+  readonly priority?: number | undefined;
+}
+
+/** Selects one group of a queue. Without `group`, a call applies to the whole queue; `undefined` is refused. */
+export interface GroupOptions {
+  readonly group?: string;
+}
+
+/** The options of `purge`. */
+export interface PurgeOptions {
+  readonly group: string;
+  /** Discards unfinished tasks at once, without their undos or confirms, instead of waiting for workers. Default false. */
+  readonly force?: boolean | undefined;
 }
 
 /** The options of `work`. */
@@ -138,6 +157,9 @@ export interface TaskStatus {
   readonly state: TaskState;
   /** The ordering key. */
   readonly key?: string | undefined;
+  readonly group?: string | undefined;
+  /** Absent if it is 0. */
+  readonly priority?: number | undefined;
   /** The attempts that were started, including a running one. */
   readonly attempts: number;
   readonly createdMs: number;
@@ -375,7 +397,7 @@ export interface Handle<Result = unknown, Value = unknown> {
 
 /** The handle that `start` returns. */
 export interface StartedHandle<Result = unknown, Value = unknown> extends Handle<Result, Value> {
-  /** False if a task with this id existed. The call then changed nothing, whatever its `at` and `key`. */
+  /** False if a task with this id existed. The call then changed nothing, whatever its options. */
   readonly isNew: boolean;
 }
 
@@ -437,6 +459,9 @@ export interface ChildrenOptions<Input, Result> {
 export interface TaskContext extends HandlerContext {
   /** The `code` of the worker that first ran this task. Branch on it to change the steps of new tasks only. */
   readonly code: number;
+  readonly group: string | undefined;
+  /** The time of a scheduled run in Unix milliseconds, however late it runs. Any task whose id is `<name>@<ISO time>` has it. */
+  readonly scheduledMs: number | undefined;
   /**
    * Runs a step and records its result, or returns the result that an earlier attempt recorded. Await each step
    * before the next; a task may have 1,000. A handler with steps may use `tx` only inside them.
@@ -511,13 +536,20 @@ export interface QueueLimits {
   readonly perMs?: number;
 }
 
-/** The argument of `limit`: the limits to set, with `null` for one to remove. `starts: null` needs no `perMs`. */
-export type QueueLimitChanges = { readonly [Name in keyof QueueLimits]?: QueueLimits[Name] | null };
+/** The limits to set, with `null` for one to remove. `starts: null` needs no `perMs`. */
+export type LimitChanges = { readonly [Name in keyof QueueLimits]?: QueueLimits[Name] | null };
+
+/** The argument of `limit`. */
+export interface QueueLimitChanges extends LimitChanges {
+  /** The limits that apply to each group separately; `running` is at least 1. `null` removes them. */
+  readonly perGroup?: LimitChanges | null;
+}
 
 /** A handler that still runs although its attempt is over, because it ignores its aborted signal. */
 export interface OverdueHandler {
   /** The id of its task. */
   readonly id: string;
+  readonly group?: string | undefined;
   /** The id of the worker in which it runs. */
   readonly worker: string;
   /** When its attempt ended, in Unix milliseconds. */
@@ -527,6 +559,8 @@ export interface OverdueHandler {
 /** The result of `limits`. */
 export interface QueueLimitStatus extends QueueLimits {
   readonly isPaused: boolean;
+  /** The limits that apply to each group, if there are any. */
+  readonly perGroup?: QueueLimits | undefined;
   /** Always 0, because every worker follows the limits. */
   readonly ignoredBy: number;
   /** The first 100 overdue handlers, if there are any. Each counts towards `running`. */
@@ -581,21 +615,42 @@ export interface Task<Input = unknown, Result = unknown, Value = Input, Output =
   unschedule(name: string): Promise<boolean>;
   /** Reads one page of schedules. */
   schedules(options?: SchedulePageOptions): Promise<SchedulePage>;
-  /** Lists the tasks in a state. A task that moves meanwhile may be missed. */
-  list(state: TaskState): TaskList;
+  /** Lists the tasks in a state. A task that moves meanwhile may be missed. A group's tasks are ordered by id. */
+  list(state: TaskState, options?: GroupOptions): TaskList;
   /** Counts the tasks in each state. Its cost grows with their number. */
-  counts(): Promise<TaskCounts>;
+  counts(options?: GroupOptions): Promise<TaskCounts>;
+  /**
+   * Cancels every unfinished task of a group as `Handle.cancel` does, and returns their number. Dead letters stay. A task
+   * that is started meanwhile may be missed. It is safe to repeat after an error.
+   */
+  cancel(options: Required<GroupOptions>): Promise<number>;
+  /**
+   * Deletes a group with its tasks, results, dead letters, schedules and limits, and returns the number of tasks. It cancels
+   * the unfinished ones first, and fails with CONFLICT if workers have not ended those within 20 s. The ids can be started
+   * again afterwards. It is safe to repeat after an error.
+   *
+   * @example
+   * ```ts
+   * import { task } from 'kvorum/kit';
+   * import { z } from 'zod';
+   *
+   * const webhooks = task(kv, 'webhooks/', { input: z.url() });
+   * await webhooks.start('https://example.com/hook', { group: 'acme' });
+   * await webhooks.purge({ group: 'acme' });
+   * ```
+   */
+  purge(options: PurgeOptions): Promise<number>;
   /**
    * Sets the given limits for all workers of the queue, and keeps the others. `null` removes a limit, and `{}` removes
-   * them all. It does not end a `pause`.
+   * them all. It does not end a `pause`. With `group`, it sets that group's own limits, which replace those of `perGroup`.
    */
-  limit(limits: QueueLimitChanges): Promise<void>;
-  /** Reads the limits, and whether the queue is paused. */
-  limits(): Promise<QueueLimitStatus>;
-  /** Once this has resolved, no worker claims a task until `resume`. Running tasks go on. Fails as `limit` does. */
-  pause(): Promise<void>;
+  limit(limits: QueueLimitChanges, options?: GroupOptions): Promise<void>;
+  /** Reads the limits of the queue or those that apply to a group, and whether it is paused. */
+  limits(options?: GroupOptions): Promise<QueueLimitStatus>;
+  /** Once this has resolved, no worker claims a task of the queue or group until `resume`. Running tasks go on. Fails as `limit` does. */
+  pause(options?: GroupOptions): Promise<void>;
   /** Ends a pause, also one by `running: 0`. The other limits stay. */
-  resume(): Promise<void>;
+  resume(options?: GroupOptions): Promise<void>;
   /** Reads one page of dead letters. */
   deadLetters(options?: DeadLetterOptions): Promise<DeadLetterPage>;
   /** Retries dead letters, each in its own transaction. After an error, some may have been retried. */

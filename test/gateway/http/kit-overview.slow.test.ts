@@ -290,3 +290,14 @@ test('HTTP shows blockers, stuck tasks and unreceived messages, and discards by 
     task: { undoCause: { message: 'declined' }, skipped: { kind: 'undo', steps: [{ name: 'reserve' }] } },
   });
 });
+
+test('the overview counts the tasks of groups, and dates the oldest that is not paused', async () => {
+  const jobs = open('jobs/');
+  await jobs.pause({ group: 'paused' });
+  for (const options of [{ group: 'paused' }, { group: 'z' }, { group: 'z', priority: 1 }, { group: 'a' }]) {
+    await Promise.all(Array.from({ length: 70 }, () => jobs.start('x', options)));
+    await http.cluster.advance(10_000);
+  }
+  const { ready, oldestReadyAgeMs = 0, truncated } = (await summaryOf('jobs/')) ?? {};
+  expect([ready, Math.round(oldestReadyAgeMs / 10_000), truncated]).toEqual([280, 3, []]);
+});

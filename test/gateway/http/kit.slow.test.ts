@@ -227,3 +227,22 @@ test('a time in seconds is refused, and a dropped result is an error', async () 
     detail: expect.stringContaining('has succeeded, but its result was not stored'),
   });
 });
+
+test('a group is started, listed, paused, cancelled and purged', async () => {
+  const change = async (action: string, more = {}) =>
+    (await http.post('/kit/group', { prefix: 'hooks/', group: 'açme', action, ...more })).json;
+  const list = (state: string, more = '') => read(`/kit/tasks?prefix=hooks/&group=a%C3%A7me&state=${state}${more}`);
+  for (const [id, group] of Object.entries({ a: 'açme', b: 'açme', c: 'other' }))
+    await http.post('/kit/tasks?prefix=hooks/', { id, input: 1, group, priority: 3 });
+  await change('pause');
+  const first = await list('ready', '&limit=1');
+  expect(first).toMatchObject({
+    counts: { ready: 2 },
+    isPaused: true,
+    tasks: [{ id: 'a', group: 'açme', priority: 3 }],
+  });
+  expect(await list('ready', `&after=${String(first['next'])}`)).toMatchObject({ tasks: [{ id: 'b' }], more: false });
+  expect(await change('cancel', { force: true })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect([await change('cancel', { after: 'b' }), await change('purge')]).toEqual([{ changed: 1 }, { changed: 2 }]);
+  expect(await kv.count({ prefix: 'hooks/' })).toBe(3);
+});

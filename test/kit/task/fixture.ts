@@ -1,9 +1,17 @@
 // Shared set-up of the task tests: a cluster in virtual time, and clients whose calls a test can intercept.
 
+import { tracingChannel } from 'node:diagnostics_channel';
 import { z } from 'zod';
 import type { Kvorum, Transaction, TransactionResult } from '../../../src/client/index.js';
 import { readNodeWallMs } from '../../../src/client/internal.js';
-import { task, type Handle, type RetryOptions, type Task, type TaskState } from '../../../src/kit/index.js';
+import {
+  task,
+  type Handle,
+  type RetryOptions,
+  type StartOptions,
+  type Task,
+  type TaskState,
+} from '../../../src/kit/index.js';
 import { testCluster } from '../../../src/testing/index.js';
 
 export type Cluster = Awaited<ReturnType<typeof testCluster>>;
@@ -149,4 +157,23 @@ export const never = (): Promise<never> => new Promise(() => undefined);
 
 export function boom(message = 'boom'): never {
   throw new Error(message);
+}
+
+export const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
+
+export async function countRequests(act: () => Promise<unknown>): Promise<number> {
+  const { start } = tracingChannel('kvorum.request');
+  let count = 0;
+  const add = (): void => void count++;
+  start.subscribe(add);
+  await act().finally(() => start.unsubscribe(add));
+  return count;
+}
+
+/** Starts tasks in their order, with few transactions. */
+export async function startAll(f: Fixture, tasks: readonly (readonly [string, StartOptions])[]): Promise<void> {
+  for (let at = 0; at < tasks.length; at += 500) {
+    const batch = tasks.slice(at, at + 500);
+    await f.kv.transact((tx) => Promise.all(batch.map(([input, options]) => f.jobs.in(tx).start(input, options))));
+  }
 }

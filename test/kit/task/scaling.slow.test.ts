@@ -1,27 +1,16 @@
 // What a task and a call on it cost with many workers or a long backlog, and how workers step in for each other.
 // Requests and entries are counted in virtual time, where they are exact.
 
-import { tracingChannel } from 'node:diagnostics_channel';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { task, type QueueLimits, type StartOptions, type TaskHandler } from '../../../src/kit/index.js';
 import { positionForTask, ownPartitionIndexes } from '../../../src/kit/task/queue/claim-order.js';
 import { iterations } from '../../iterations.js';
-import { Gate, never, overriding, setUp, type Fixture } from './fixture.js';
+import { countRequests, Gate, never, overriding, setUp, upTo, type Fixture } from './fixture.js';
 
-const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 /** A test cluster has at most 100 clients. */
 const fleetSize = iterations(99, 24);
-
-async function countRequests(act: () => Promise<unknown>): Promise<number> {
-  const { start } = tracingChannel('kvorum.request');
-  let count = 0;
-  const add = (): void => void count++;
-  start.subscribe(add);
-  await act().finally(() => start.unsubscribe(add));
-  return count;
-}
 
 async function startWorkers(
   f: Fixture,

@@ -130,13 +130,13 @@ test('a schedule that cannot fire is kept and reported, and delays no other', as
   await using f = await setUp();
   for (const name of 'ab') await f.jobs.schedule(name, { everyMs: hourMs, input: name });
   const stored = (await f.text('jobs/cron/a'))!;
-  await f.kv.put('jobs/cron/a', stored.replace('"format":1', '"format":2'));
+  await f.kv.put('jobs/cron/a', stored.replace('"format":1', '"format":3'));
   expect(await f.jobs.schedule('a', { everyMs: dayMs, input: 'a' })).toBe(false);
   const runs: string[] = [];
   f.jobs.work((input) => void runs.push(input));
   await f.c.skip(hourMs);
   expect(runs).toEqual(['b']);
-  expect(f.errors.map(({ message }) => message)).toEqual([expect.stringMatching(/jobs\/a cannot fire.*format 2/)]);
+  expect(f.errors.map(({ message }) => message)).toEqual([expect.stringMatching(/jobs\/a cannot fire.*format 3/)]);
   await f.kv.put('jobs/cron/a', stored);
   await f.c.skip(60_000);
   expect(runs).toEqual(['b', 'a']);

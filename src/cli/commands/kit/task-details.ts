@@ -23,6 +23,8 @@ export function formatTaskDetails(task: TaskDetails, workerOwner?: LeaseOwner): 
     ['  task', task.blockedBy?.id],
     ['attempts', task.attempts],
     ['ordering key', task.key],
+    ['group', task.group],
+    ['priority', task.priority],
     ['code', task.code],
     ['trace id', task.traceparent?.split('-')[1]],
     ['created', time(task.createdMs)],

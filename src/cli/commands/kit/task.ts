@@ -15,10 +15,11 @@ import { printMessage, writeJson, writeLine } from '../../terminal/output.js';
 import { addScheduleCommands } from './schedules.js';
 import { formatError, formatTime, addKitCommand, writeRow } from './shared.js';
 import { describeLeftovers, formatTaskDetails } from './task-details.js';
+import { addPurgeCommand, cancelGroup, groupOption, type GroupFlags } from './task-groups.js';
 import { addWorkersCommand, findWorkerOwner } from './task-workers.js';
 import { addLimitCommands } from './task-limits.js';
 
-interface PageFlags extends ClientFlags {
+interface PageFlags extends GroupFlags {
   readonly after?: string;
   readonly limit?: number;
 }
@@ -50,9 +51,10 @@ export function addTaskCommands(program: Command): void {
     addKitCommand(task, name, 'task', 'emails/, or LOG/c/NAME/ for log.on(NAME)');
   command('list')
     .description(
-      'list tasks: ID, state, attempts, ordering key, creation time and blocker or latest error, separated by tabs',
+      'list tasks: ID, state, attempts, ordering key, creation time, blocker or latest error, and any group and priority, separated by tabs',
     )
     .addOption(new Option('--state <state>', 'list this state instead of all unfinished tasks').choices(taskStates))
+    .addOption(groupOption('list only this group, ordered by ID').conflicts('after'))
     .option('--limit <n>', 'print at most this many tasks', integerParser(1))
     .option('--after <id>', 'with --state dead: start after this ID, the last of the previous page', parseNonEmpty)
     .action(printTasks);
@@ -67,7 +69,13 @@ export function addTaskCommands(program: Command): void {
       integerParser(0, 4_194_304),
     )
     .action(showTask);
-  for (const name of ['retry', 'cancel', 'discard'] as const) {
+  command('cancel')
+    .description(taskActions.cancel.help)
+    .argument('[id]', idHelp, parseNonEmpty)
+    .addOption(groupOption('cancel every unfinished task of this group instead'))
+    .action(cancel);
+  addPurgeCommand(command('purge'));
+  for (const name of ['retry', 'discard'] as const) {
     const single = command(name)
       .description(taskActions[name].help)
       .argument('<id>', idHelp, parseNonEmpty)
@@ -104,10 +112,11 @@ function finishedSagaStepsOption(): Option {
 }
 
 function printTask(flags: ClientFlags, status: TaskStatus): Promise<void> {
-  const { id, state, attempts, key, createdMs, error, blockedBy } = status;
+  const { id, state, attempts, key, createdMs, error, blockedBy, group, priority } = status;
+  const placement = (group ?? priority) === undefined ? [] : [group, priority ?? 0];
   const problem = blockedBy === undefined ? formatError(error) : `Blocked: ${blockedBy.message}`;
   const remarks = [status.isCancelling === true ? 'Cancelling' : undefined, problem].filter(Boolean).join('; ');
-  return writeRow(flags, status, [id, state, attempts, key, formatTime(createdMs), remarks || undefined]);
+  return writeRow(flags, status, [id, state, attempts, key, formatTime(createdMs), remarks || undefined, ...placement]);
 }
 
 async function printTasks(prefix: string, flags: PageFlags & { readonly state?: TaskState }): Promise<void> {
@@ -117,8 +126,13 @@ async function printTasks(prefix: string, flags: PageFlags & { readonly state?: 
   await withClient(flags, async (client) => {
     const admin = new TaskAdmin(client, prefix);
     let count = 0;
-    for (const state of flags.state === undefined ? unfinishedStates : [flags.state]) {
-      for await (const status of state === 'dead' ? iterateDeadLetters(admin, flags.after) : admin.list(state)) {
+    const states = flags.state === undefined ? unfinishedStates : [flags.state];
+    const lists =
+      flags.group === undefined
+        ? states.map((state) => (state === 'dead' ? iterateDeadLetters(admin, flags.after) : admin.list(state)))
+        : [admin.listGroup(flags.group, states)];
+    for (const list of lists) {
+      for await (const status of list) {
         await printTask(flags, status);
         if (++count === flags.limit) return;
       }
@@ -181,6 +195,12 @@ async function sendMessage(
     }),
   );
   await writeRow(flags, { isNew }, [isNew ? 'sent' : 'already sent']);
+}
+
+function cancel(prefix: string, id: string | undefined, flags: GroupFlags): Promise<void> {
+  if (id !== undefined && flags.group === undefined) return runTaskAction('cancel', prefix, id, flags);
+  if (id === undefined && flags.group !== undefined) return cancelGroup(prefix, flags.group, flags);
+  throw new UsageError('give either the ID of a task or --group');
 }
 
 /** Prints the task's status after the change. */

@@ -86,6 +86,8 @@ export const taskSchema = openApiComponent(
     createdMs: countSchema,
     ...traceFields,
     key: z.string().optional().describe('The ordering key.'),
+    group: z.string().optional(),
+    priority: countSchema.optional().describe('Absent if it is 0.'),
     dueMs: countSchema.optional(),
     waitingFor: waitSchema.optional(),
     endedMs: countSchema.optional(),

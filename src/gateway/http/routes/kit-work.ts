@@ -48,6 +48,10 @@ const startRequestSchema = openApiComponent(
     at: allowFloatNotation(integerSchema(0))
       .optional()
       .describe('The earliest time at which it runs, in Unix milliseconds.'),
+    group: nameSchema.optional().describe('Groups that have ready tasks take turns. At most 256 bytes.'),
+    priority: allowFloatNotation(integerSchema(0, 1_000_000))
+      .optional()
+      .describe('Within its group, a higher priority goes first. Default 0.'),
   }),
 );
 const messageRequestSchema = openApiComponent(

@@ -119,7 +119,7 @@ const taskListSchema = openApiComponent(
       .describe('How many of those three counts are stuck. isTruncated means that there may be more.'),
     isPaused: z.boolean(),
     overdue: z
-      .array(z.object({ id: z.string(), worker: z.string(), sinceMs: countSchema }))
+      .array(z.object({ id: z.string(), group: z.string().optional(), worker: z.string(), sinceMs: countSchema }))
       .optional()
       .describe('The first 100 handlers that still run after their timeout. Each counts towards the limit running.'),
     tasks: z.array(taskSchema),
@@ -178,6 +178,23 @@ const deadLetterRequestSchema = openApiComponent(
     steps: retryStepsSchema,
   }),
 );
+const groupRequestSchema = openApiComponent(
+  'GroupRequest',
+  z.strictObject({
+    prefix: nameSchema,
+    group: nameSchema,
+    action: z.enum(['pause', 'resume', 'cancel', 'purge']),
+    after: nameSchema.optional().describe('For cancel and purge: the field next of the previous response.'),
+    force: z.boolean().optional().describe('For purge: discards unfinished tasks without their undos or confirms.'),
+  }),
+);
+const groupChangesSchema = openApiComponent(
+  'GroupChanges',
+  z.object({
+    changed: countSchema.optional().describe('The number of tasks that were cancelled or deleted.'),
+    next: nextCursorSchema,
+  }),
+);
 
 const afterCursorSchema = keySchema.optional().describe('The field next of the previous page.');
 const resourceListSchema = openApiComponent(
@@ -215,7 +232,10 @@ const scheduleSchema = openApiComponent(
     code: countSchema,
     nextMs: countSchema,
     lastTaskId: z.string().optional(),
-    skipped: countSchema.describe('The number of times that were skipped because the previous run had not finished.'),
+    skipped: countSchema.describe('The number of times that got no run.'),
+    catchUp: countSchema.optional().describe('How many missed times it runs at most.'),
+    group: z.string().optional(),
+    priority: countSchema.optional(),
   }),
 );
 const schedulePageSchema = openApiComponent(
@@ -310,11 +330,26 @@ export const kitRoutes: readonly Route[] = [
     summary: 'Count the tasks of a queue, and list those in one state',
     description:
       'One request searches 10,000 tasks of each index that can hold the state. If there are others, more is true.',
-    parameters: { prefix: prefixSchema, state: listedStateSchema, limit: limitSchema, after: afterCursorSchema },
+    parameters: {
+      prefix: prefixSchema,
+      state: listedStateSchema,
+      group: keySchema
+        .optional()
+        .describe('Lists and counts only this group, of which one request reads 10,000 tasks.'),
+      limit: limitSchema,
+      after: afterCursorSchema,
+    },
     responses: { 200: { description: 'The tasks.', schema: taskListSchema } },
     handle(context) {
       const given = context.parameters;
-      return withKitAdmin(context, (kit, kv) => kit.getTasks(kv, decodeText(given.prefix), given));
+      return withKitAdmin(context, (kit, kv) =>
+        kit.getTasks(
+          kv,
+          decodeText(given.prefix),
+          given,
+          given.group === undefined ? undefined : decodeText(given.group),
+        ),
+      );
     },
   }),
   defineRoute({
@@ -354,6 +389,21 @@ export const kitRoutes: readonly Route[] = [
       },
     },
     handle: (context) => withKitAdmin(context, (kit, kv) => kit.applyTaskAction(kv, context.jsonBody)),
+  }),
+  defineRoute({
+    method: 'POST',
+    path: '/v1/kit/group',
+    operationId: 'changeGroup',
+    summary: 'Pause, resume, cancel or purge a group of tasks',
+    description:
+      'One request cancels or purges 1,000 tasks. Repeat it with after for as long as the response has next.',
+    parameters: {},
+    body: { bytesMax: bodyBytesMax, schema: groupRequestSchema },
+    responses: {
+      200: { description: 'What was changed.', schema: groupChangesSchema },
+      409: { description: 'The workers have not ended the cancelled tasks of a purge within 20 s.' },
+    },
+    handle: (context) => withKitAdmin(context, (kit, kv) => kit.applyGroupAction(kv, context.jsonBody)),
   }),
   defineRoute({
     method: 'GET',

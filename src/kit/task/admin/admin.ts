@@ -11,6 +11,8 @@ import { cancelTree } from './cancel.js';
 import { changeDeadLetters, readDeadLetters, selectionFilters, selectionOptionNames } from './dead-letters.js';
 import { inspectTask } from './details.js';
 import { discardTask, forceDiscard } from './discard.js';
+import { countGroup, createGroupReader, scanGroup, type IndexScan, type ListedTask } from './group-list.js';
+import { GroupRemoval, type GroupChanges, type GroupSlice } from './group-removal.js';
 import { unwrapEnvelope } from '../stored/envelope.js';
 import { hasNeverRun } from '../stored/first-run.js';
 import { readCurrentHistory } from '../stored/history.js';
@@ -21,6 +23,7 @@ import { locateTask, findLocation, type LocatedTask, type TaskLocation, type Tas
 import { buildMoveToDelayed, buildReturnToReady } from '../stored/moves.js';
 import { encodeStoredRecord, parseHistoryEntry, parseTaskRecord, type HistoryEntry } from '../stored/records.js';
 import { prepareMessage, send } from '../starting/send.js';
+import { checkGroup } from '../queue/settings.js';
 import { parseIndexValue } from '../queue/sweeper.js';
 import { checkTime } from '../queue/times.js';
 import { commitStateChange, type StateChangePlan, type TaskStore } from '../stored/state-change.js';
@@ -32,7 +35,9 @@ import type {
   DeadLetterPage,
   DeadLetterSelection,
   DiscardOptions,
+  GroupOptions,
   InspectOptions,
+  PurgeOptions,
   QueueLimitChanges,
   QueueLimitStatus,
   RetryTaskOptions,
@@ -45,19 +50,6 @@ import type {
 } from '../types.js';
 
 export type { TaskStore };
-
-interface ListedTask {
-  /** Its key in the index of its state. */
-  readonly key: string;
-  readonly status: TaskStatus;
-}
-
-interface IndexScan {
-  readonly keysMax: number;
-  readonly afterKey?: string | undefined;
-  /** Set when an index has more than `keysMax` keys. */
-  truncatedAfterKey?: string | undefined;
-}
 
 /** How many records `list` reads at once. */
 const pageSize = 64;
@@ -97,12 +89,14 @@ export class TaskAdmin {
     return changeDeadLetters(this.#kv, this.#layout, given, (id) => discardTask(this.#kv, this.#layout, id, isDead));
   }
 
-  async counts(): Promise<TaskCounts> {
-    return (await this.countsBounded(Infinity)).counts;
+  async counts(options?: GroupOptions): Promise<TaskCounts> {
+    return (await this.countsBounded(Infinity, parseGroupOption(options, 'counts'))).counts;
   }
 
-  /** Like `counts`, but the search for stuck tasks reads at most `scannedMax` keys of each index. */
-  async countsBounded(scannedMax: number): Promise<{ counts: TaskCounts; stuck: StuckCounts }> {
+  /** Like `counts`, but the search for stuck tasks reads at most `scannedMax` keys of each index, as does the count of a group. */
+  async countsBounded(scannedMax: number, group?: string): Promise<{ counts: TaskCounts; stuck: StuckCounts }> {
+    if (group !== undefined)
+      return countGroup(createGroupReader(this.#kv, this.#layout), checkGroup(group), scannedMax);
     const names = ['ready', 'delayed', 'waiting', 'running', 'dead', 'ended', 'workers'] as const;
     const count = async (name: (typeof names)[number]): Promise<[string, number]> => [
       name,
@@ -132,29 +126,46 @@ export class TaskAdmin {
     return { tasks: statuses.flatMap((status) => status ?? []), more: isTruncated || lastKey !== undefined, lastKey };
   }
 
-  limits(): Promise<QueueLimitStatus> {
-    return readLimits(this.#kv, this.#layout);
+  async limits(options?: GroupOptions): Promise<QueueLimitStatus> {
+    return readLimits(this.#kv, this.#layout, parseGroupOption(options, 'limits'));
   }
 
-  limit(limits: QueueLimitChanges): Promise<void> {
-    return setLimits(this.#kv, this.#layout, limits);
+  async limit(limits: QueueLimitChanges, options?: GroupOptions): Promise<void> {
+    return setLimits(this.#kv, this.#layout, limits, parseGroupOption(options, 'limit'));
   }
 
-  pause(): Promise<void> {
-    return pauseQueue(this.#kv, this.#layout);
+  async pause(options?: GroupOptions): Promise<void> {
+    return pauseQueue(this.#kv, this.#layout, parseGroupOption(options, 'pause'));
   }
 
-  resume(): Promise<void> {
-    return resumeQueue(this.#kv, this.#layout);
+  async resume(options?: GroupOptions): Promise<void> {
+    return resumeQueue(this.#kv, this.#layout, parseGroupOption(options, 'resume'));
+  }
+
+  async cancelGroup(options: Required<GroupOptions>, slice: GroupSlice = {}): Promise<GroupChanges> {
+    const group = checkGroup(checkOptions(options, 'cancel', ['group']).group);
+    return new GroupRemoval(this.#kv, this.#layout, group).cancel(slice);
+  }
+
+  async purge(options: PurgeOptions, slice: GroupSlice = {}): Promise<GroupChanges> {
+    const { group, force } = checkOptions(options, 'purge', ['group', 'force']);
+    return new GroupRemoval(this.#kv, this.#layout, checkGroup(group)).purge(slice, checkForce(force));
+  }
+
+  /** The tasks of a group that are in any of several states, from one pass over its index. */
+  async *listGroup(group: string, states: readonly TaskState[]): AsyncGenerator<TaskStatus> {
+    const reader = createGroupReader(this.#kv, this.#layout);
+    for await (const { status } of scanGroup(reader, checkGroup(group), states, { keysMax: Infinity })) yield status;
   }
 
   /** Throws INVALID_ARGUMENT for an unknown state. */
-  list(state: TaskState): TaskList {
+  list(state: TaskState, options?: GroupOptions): TaskList {
+    const group = parseGroupOption(options, 'list');
     if (!taskStates.includes(state)) {
       const given = typeof state === 'string' ? JSON.stringify(state.slice(0, 80)) : typeof state;
       throw new KvorumError('INVALID_ARGUMENT', `state must be one of ${taskStates.join(', ')}, not ${given}`);
     }
-    const listTasks = (): AsyncGenerator<ListedTask> => this.#scanIndexes(state, { keysMax: Infinity });
+    const listTasks = (): AsyncGenerator<ListedTask> => this.#scan(state, { keysMax: Infinity }, group);
     return {
       async *[Symbol.asyncIterator]() {
         for await (const { status } of listTasks()) yield status;
@@ -177,10 +188,11 @@ export class TaskAdmin {
     limit: number,
     scannedMax: number,
     afterKey?: string,
+    group?: string,
   ): Promise<{ tasks: TaskStatus[]; more: boolean; lastKey: string | undefined }> {
     const found: ListedTask[] = [];
     const scan: IndexScan = { keysMax: scannedMax, afterKey };
-    for await (const listed of this.#scanIndexes(state, scan)) if (found.push(listed) > limit) break;
+    for await (const listed of this.#scan(state, scan, group)) if (found.push(listed) > limit) break;
     const [lastKey] = [scan.truncatedAfterKey, found.length > limit ? found[limit - 1]?.key : undefined].sort();
     return { tasks: found.slice(0, limit).map(({ status }) => status), more: lastKey !== undefined, lastKey };
   }
@@ -199,9 +211,7 @@ export class TaskAdmin {
   }
 
   async discard(id: string, options: DiscardOptions = {}): Promise<boolean> {
-    const { force = false } = checkOptions(options, 'discard', ['force']);
-    if (typeof force !== 'boolean')
-      throw invalidArgumentError(`force must be a boolean, not ${describeArgument(force)}`);
+    const force = checkForce(checkOptions(options, 'discard', ['force']).force);
     return force ? forceDiscard(this.#kv, this.#layout, id) : discardTask(this.#kv, this.#layout, id, isDeadOrStuck);
   }
 
@@ -238,17 +248,30 @@ export class TaskAdmin {
   ): Promise<StateChangePlan> {
     const layout = this.#layout;
     const { id, holdsKey, waitedAt, code } = location.queueEntry;
-    const { hash, key, createdMs, trace, decision, round = 0 } = record.header;
+    const { hash, key, group, priority, createdMs, trace, decision, round = 0 } = record.header;
     const { envelope } = unwrapEnvelope(record);
     const history = readCurrentHistory(layout, id, record.header, envelope);
     const isKept = history !== undefined && envelope?.history !== undefined;
     const repeatFrom = isKept ? await this.#findFirstStepToRepeat(id, history, steps) : undefined;
-    const header = { hash, key, createdMs, trace, round: decision === 'undo' ? round + 1 : round, repeatFrom };
+    const header = {
+      hash,
+      key,
+      group,
+      priority,
+      createdMs,
+      trace,
+      round: decision === 'undo' ? round + 1 : round,
+      repeatFrom,
+    };
     const success = [
       { delete: location.key },
       ...(history === undefined || isKept ? [] : [{ delete: { prefix: history } }]),
       { put: layout.recordPrefix + id, value: encodeStoredRecord(header, record.payload) },
-      ...buildReturnToReady(layout, { id, key, holdsKey, waitedAt, code, isResumed: true }, this.#kv.clock),
+      ...buildReturnToReady(
+        layout,
+        { id, key, group, priority, holdsKey, waitedAt, code, isResumed: true },
+        this.#kv.clock,
+      ),
     ];
     return { compare: [], success, isLast: true };
   }
@@ -271,6 +294,11 @@ export class TaskAdmin {
     const step = steps[index]?.name;
     const message = `task ${this.#layout.prefix}${id}: step ${JSON.stringify(step)} has finished and was not undone, but an earlier step was; retry with steps set to keep to use its result, or to repeat to run it again under a new id`;
     throw new KvorumError('CONFLICT', message, { details: { id, step } });
+  }
+
+  #scan(state: TaskState, scan: IndexScan, group: string | undefined): AsyncGenerator<ListedTask> {
+    if (group === undefined) return this.#scanIndexes(state, scan);
+    return scanGroup(createGroupReader(this.#kv, this.#layout), checkGroup(group), [state], scan);
   }
 
   async *#scanIndexes(state: TaskState, scan: IndexScan): AsyncGenerator<ListedTask> {
@@ -324,6 +352,16 @@ export class TaskAdmin {
 
 const isDead = ({ state }: TaskLocation): boolean => state === 'dead';
 const isDeadOrStuck = (location: TaskLocation): boolean => isDead(location) || location.isStuck;
+
+function parseGroupOption(options: GroupOptions = {}, call: string): string | undefined {
+  const { group } = checkOptions(options, call, ['group'], { group: 'apply to the whole queue' });
+  return group === undefined ? undefined : checkGroup(group);
+}
+
+function checkForce(force: unknown = false): boolean {
+  if (typeof force === 'boolean') return force;
+  throw invalidArgumentError(`force must be a boolean, not ${describeArgument(force)}`);
+}
 
 function checkRetryStepsOption(steps: unknown): RetryTaskOptions['steps'] {
   if (steps === undefined || steps === 'keep' || steps === 'repeat') return steps;

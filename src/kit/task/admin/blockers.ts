@@ -4,7 +4,7 @@
 import { KvorumError } from '../../../base/errors.js';
 import { forEachInBatches, isOpen, readChildRecords, type ChildRecord } from '../stored/child-records.js';
 import { KeyHolders } from '../stored/key-holders.js';
-import { TaskKeys } from '../stored/layout.js';
+import { backlogOf, TaskKeys } from '../stored/layout.js';
 import { locateAdmittedTask, type ScanBudget, type TaskLocation, type TaskReader } from '../stored/locate.js';
 import { Mailbox } from '../stored/mailbox.js';
 import { readWorkers, type QueueWorker } from '../queue/queue-workers.js';
@@ -89,11 +89,14 @@ export class BlockerFinder {
     const { code = 1, declinedBy = [] } = queueEntry;
     if (state === 'dead') return 'dead';
     if (isStuck) return 'stuck';
-    if (declinedBy.length === 0 && (code === 1 || state !== 'ready')) return undefined;
+    const needsTurn = backlogOf(queueEntry) !== undefined;
+    if (declinedBy.length === 0 && ((code === 1 && !needsTurn) || state !== 'ready')) return undefined;
     const all = await this.#once(['workers', layout.prefix], () => readWorkers(this.#kv, layout));
     const workers = all?.filter(({ registration }) => registration?.isClosing !== true) ?? [];
     const fits = ({ id, registration }: QueueWorker): boolean =>
-      (registration?.code ?? 1) >= code && !declinedBy.includes(id);
+      (registration?.code ?? 1) >= code &&
+      !declinedBy.includes(id) &&
+      (!needsTurn || registration?.parallel !== undefined);
     return workers.length > 0 && !workers.some(fits) ? 'code' : undefined;
   }
 

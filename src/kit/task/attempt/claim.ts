@@ -418,6 +418,12 @@ export class Claim {
     );
   }
 
+  /** Delays the task without counting the attempt. It keeps its last error, unless that asked for other code. */
+  async postpone(delayMs: number): Promise<void> {
+    const error = needsOtherCodeVersion(this.record) ? undefined : this.record.error;
+    await this.#retryAfterError({ ...this.#nextQueueEntry(false), stuckAt: undefined }, error, delayMs);
+  }
+
   /** Like `retryLater`, after conflicts. A saga that is stuck stays so. */
   async retryAfterConflicts(delayMs: number, error: TaskFailure, isCounted: boolean, isStuck: boolean): Promise<void> {
     const next = { ...this.#nextQueueEntry(isCounted), conflictDelays: this.conflictDelays + 1 };
@@ -445,7 +451,11 @@ export class Claim {
   }
 
   /** Records the error, and delays the task or, without `delayMs`, makes it ready. */
-  async #retryAfterError(queueEntry: TaskQueueEntry, error: TaskFailure, delayMs: number | undefined): Promise<void> {
+  async #retryAfterError(
+    queueEntry: TaskQueueEntry,
+    error: TaskFailure | undefined,
+    delayMs: number | undefined,
+  ): Promise<void> {
     const { kv, layout, clusterClock } = this.#queue;
     const [header, payload] = [{ ...this.record, error }, this.#payload];
     const sinceMs = clusterClock.wallMs();

@@ -59,6 +59,10 @@ export class ClaimLimiter {
     host.signal.addEventListener('abort', () => this.#mirrorController?.abort());
   }
 
+  get limits(): StoredLimits {
+    return this.#limits;
+  }
+
   get isLimited(): boolean {
     return isLimited(this.#limits);
   }

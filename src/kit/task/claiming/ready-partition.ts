@@ -4,7 +4,7 @@
 
 import type { Entry } from '../../../client/index.js';
 import { extractStamp, stampRevision } from '../../common/stamps.js';
-import { firstStampOfRevision, prefixRangeEnd } from '../stored/layout.js';
+import { backlogOf, firstStampOfRevision, prefixRangeEnd } from '../stored/layout.js';
 import type { TaskQueueEntry } from '../stored/records.js';
 
 const pageSize = 64;
@@ -15,6 +15,18 @@ const pollPageSize = 4;
 export interface ClaimableTask {
   readonly key: string;
   readonly queueEntry: TaskQueueEntry;
+  /** The turn that allows the claim of a task in a backlog. */
+  readonly turn?: TaskTurn | undefined;
+}
+
+export interface TaskTurn {
+  readonly key: string;
+  /** Any worker may take it. */
+  readonly isOpen: boolean;
+  /** It names no other task, so the claim deletes it. */
+  readonly isSingle: boolean;
+  /** The `modRevision` of the group's own limits that the dispatcher has followed. */
+  readonly limitsRevision: number;
 }
 
 export interface ReadyTask extends ClaimableTask {
@@ -36,6 +48,11 @@ export interface PartitionRead {
 /** Whether claiming the task means taking its ordering key, or waiting for it. */
 export function needsOrderingKey(queueEntry: TaskQueueEntry): queueEntry is TaskQueueEntry & { readonly key: string } {
   return queueEntry.key !== undefined && queueEntry.holdsKey !== true;
+}
+
+/** Whether a task is only passing through its partition. It is not claimed from there, but moved to its backlog. */
+export function isInTransit({ queueEntry, turn }: ClaimableTask): boolean {
+  return turn === undefined && backlogOf(queueEntry) !== undefined;
 }
 
 /** Whether a key of a partition was written with the stamp of an earlier revision. */

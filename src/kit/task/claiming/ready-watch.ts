@@ -66,8 +66,10 @@ export class ReadyWatch {
     this.#controller?.abort();
     this.#controller = new AbortController();
     this.#indexes = indexes;
+    const allPartitions = { start: layout.ready, end: layout.backlogsPrefix };
     const wanted = {
-      prefixes: indexes.length < queuePartitionCount ? indexes.map((at) => layout.partitionPrefix(at)) : [layout.ready],
+      prefixes:
+        indexes.length < queuePartitionCount ? indexes.map((at) => layout.partitionPrefix(at)) : [allPartitions],
       hasValues: true,
       onStart: () => this.#listener.onStart(indexes),
       onEvent: (event: WatchEvent) => {

@@ -5,7 +5,8 @@ import type { Entry, Kvorum, RangeSelection, WatchEvent } from '../../../client/
 import { omitUndefined } from '../../../client/internal.js';
 
 export interface WatchKeysOptions {
-  readonly prefixes: readonly string[];
+  /** A string stands for the keys with that prefix. */
+  readonly prefixes: readonly (string | RangeSelection)[];
   readonly filter?: 'puts' | 'deletes';
   readonly hasValues?: boolean;
   /** Called once the watch has started, and after every gap: any key may have changed before. */
@@ -15,7 +16,7 @@ export interface WatchKeysOptions {
 
 /** Runs until `signal` aborts. Fails as a watch does, and with CLOSED when the client is closed. */
 export async function watchKeys(kv: Kvorum, wanted: WatchKeysOptions, signal: AbortSignal): Promise<void> {
-  const ranges = wanted.prefixes.map((prefix) => ({ prefix }));
+  const ranges = wanted.prefixes.map((prefix) => (typeof prefix === 'string' ? { prefix } : prefix));
   try {
     for (let hasGap = true; hasGap;) {
       hasGap = false;

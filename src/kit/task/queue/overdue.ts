@@ -11,7 +11,7 @@ import type { OverdueHandler } from '../types.js';
 
 /** The part of a claim that identifies its handler. */
 export interface ClaimIdentity {
-  readonly queueEntry: { readonly id: string };
+  readonly queueEntry: { readonly id: string; readonly group?: string | undefined };
   readonly revision: number;
 }
 
@@ -41,7 +41,8 @@ export class OverdueMarkers {
   /** The steps that count a claim's handler as overdue. They do not fail their transaction if the lease has ended. */
   buildSteps(claim: ClaimIdentity, sinceMs = this.#queue.clusterClock.wallMs()): Step[] {
     if (!this.#lease.isAlive) return [];
-    const handler: OverdueHandler = { id: claim.queueEntry.id, worker: this.#workerId, sinceMs };
+    const { id, group } = claim.queueEntry;
+    const handler: OverdueHandler = { id, group, worker: this.#workerId, sinceMs };
     const compare = [{ key: this.#queue.layout.workers + this.#workerId, exists: true }];
     const success = [{ put: this.#keyOf(claim), value: JSON.stringify(handler), lease: this.#lease.id }];
     return [{ transaction: { compare, success } }];

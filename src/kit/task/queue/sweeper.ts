@@ -3,6 +3,7 @@
 import type { Entry, Kvorum } from '../../../client/index.js';
 import { ClusterClock } from '../../common/cluster-clock.js';
 import { parseTimedKey, timedKey, type TaskKeys } from '../stored/layout.js';
+import { groupIndexKey } from '../stored/moves.js';
 import type { TaskRecord } from '../stored/records.js';
 
 /** One page of a range. */
@@ -32,10 +33,10 @@ export function encodeKeptIndexValue(keepMs: number): string {
   return `succeeded ${keepMs}`;
 }
 
-/** Returns the outcome, and 0 for a record that leaves its retention to the sweeper. */
-export function parseIndexValue(entry: Entry): { outcome: string; keepMs: number } {
-  const [outcome = '', keepMs] = entry.text().split(' ');
-  return { outcome, keepMs: Number(keepMs) || 0 };
+/** `keepMs` is 0 for a record that leaves its retention to the sweeper. `group` is the task's backlog. */
+export function parseIndexValue(entry: Entry): { outcome: string; keepMs: number; group: string | undefined } {
+  const [outcome = '', keepMs, ...words] = entry.text().split(' ');
+  return { outcome, keepMs: Number(keepMs) || 0, group: words.length === 0 ? undefined : words.join(' ') };
 }
 
 export class Sweeper {
@@ -62,15 +63,17 @@ export class Sweeper {
     await time.sync();
     const nowMs = time.bounds().earlierMs;
     const expiredAtMs = nowMs - this.#keepMs();
-    const expired: { readonly key: string; readonly id: string }[] = [];
+    const expired: { readonly key: string; readonly otherKeys: readonly string[] }[] = [];
     let [nextMs, bytes, count, lastKey] = [Infinity, 0, 0, this.#lastKey];
     for await (const entry of this.#kv.range({ prefix: ended, after: lastKey, limit: batchSize })) {
       const key = entry.keyText;
       const { id, timeMs } = parseTimedKey(ended, key);
       // The transaction names each key several times, so their total size must stay well below its limit.
-      const isIncluded = timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key)) < 500_000;
+      const isIncluded = timeMs <= expiredAtMs && (bytes += Buffer.byteLength(key) + entry.value.length) < 500_000;
       if (isIncluded) lastKey = key;
-      if (isIncluded && timeMs + parseIndexValue(entry).keepMs <= nowMs) expired.push({ key, id });
+      const { keepMs, group } = parseIndexValue(entry);
+      const otherKeys = [recordPrefix + id, groupIndexKey(this.#layout, id, { group }) ?? []].flat();
+      if (isIncluded && timeMs + keepMs <= nowMs) expired.push({ key, otherKeys });
       if (isIncluded && ++count < batchSize) continue;
       nextMs = timeMs;
       break;
@@ -79,7 +82,7 @@ export class Sweeper {
       // The compare protects a new task that has taken the id since another sweeper deleted the old one.
       const { succeeded } = await this.#kv.txn({
         compare: expired.map(({ key }) => ({ key, exists: true })),
-        success: expired.flatMap(({ key, id }) => [{ delete: key }, { delete: recordPrefix + id }]),
+        success: expired.flatMap(({ key, otherKeys }) => [key, ...otherKeys].map((one) => ({ delete: one }))),
       });
       if (!succeeded) return waitMsMin;
     }

@@ -9,6 +9,7 @@ import { prefixRangeEnd, timedKey } from '../stored/layout.js';
 
 /** With the default `backoffMs`, these delays add up to about a minute. */
 const freeDelaysMax = 6;
+const listedBackoffFirstMs = 1_000;
 const delayMsMin = 100;
 const delayMsMax = 60_000;
 
@@ -21,7 +22,9 @@ export interface ConflictDelay {
 
 export async function planConflictDelay(queue: QueueContext, claim: Claim): Promise<ConflictDelay> {
   const count = claim.conflictDelays + 1;
-  const delayMs = backoffMs(queue.kv.clock, count, Math.max(queue.backoffMs, delayMsMin), delayMsMax);
+  // A list of delays is meant for a partner's outages, and may begin with hours.
+  const firstMs = typeof queue.backoffMs === 'number' ? queue.backoffMs : listedBackoffFirstMs;
+  const delayMs = backoffMs(queue.kv.clock, count, Math.max(firstMs, delayMsMin), delayMsMax);
   const isReported = count > freeDelaysMax;
   return { delayMs, isReported, isCounted: isReported && !(await claim.withRetries(() => hasTaskEnded(queue))) };
 }

@@ -42,6 +42,10 @@ export class ExecutionSlots {
     this.#capacity = capacity;
   }
 
+  get capacity(): number {
+    return this.#capacity;
+  }
+
   get usedSlotCount(): number {
     return this.activeExecutions.size - this.#finishingCount + this.overdueExecutions.size;
   }

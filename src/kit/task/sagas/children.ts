@@ -133,13 +133,13 @@ async function startChildren(
 ): Promise<void> {
   const { queue, claim, stepIndex, stepName, functions } = site;
   const { prefix } = starter.queue.layout;
-  const { createdMs, round = 0 } = claim.record;
+  const { createdMs, round = 0, group, priority } = claim.record;
   const parent = { prefix: queue.layout.prefix, id: claim.queueEntry.id, createdMs };
   // The journal lets each step of a round start its children once, so these ids are free.
   const children = { prefix, idPrefix: `${fingerprint([parent, round, stepIndex])}.`, count: inputs.length };
   const tasks = rethrowAsFatal(() => {
     const prepared = inputs.map((input, at) =>
-      starter.prepare(input, { id: children.idPrefix + at, key: key?.(input, at) }),
+      starter.prepare(input, { id: children.idPrefix + at, key: key?.(input, at), group, priority }),
     );
     checkInputSize(prepared);
     return prepared;

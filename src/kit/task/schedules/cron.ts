@@ -70,6 +70,32 @@ export function nextTimeMs({ cron = '', timeZone = 'UTC', everyMs }: ScheduleTim
   }
 }
 
+/** Counts the times after `afterMs`, up to and including `untilMs`. */
+export function countTimes(timing: ScheduleTiming, afterMs: number, untilMs: number): number {
+  const { timeZone = 'UTC', everyMs } = timing;
+  if (untilMs <= afterMs) return 0;
+  if (everyMs !== undefined) return Math.floor(untilMs / everyMs) - Math.floor(afterMs / everyMs);
+  const toLocalMs = createLocalClock(timeZone);
+  const countBetween = (fromMs: number, toMs: number): number => {
+    let count = 0;
+    for (let timeMs = nextTimeMs(timing, fromMs); timeMs <= toMs; timeMs = nextTimeMs(timing, timeMs)) count++;
+    return count;
+  };
+  let [total, countedUntilMs] = [0, afterMs];
+  let wholeDayCount: number | undefined;
+  // All matching days on which the clocks do not change have the same times, so only the first is searched.
+  for (let timeMs = nextTimeMs(timing, afterMs); timeMs <= untilMs; timeMs = nextTimeMs(timing, countedUntilMs)) {
+    const beforeDayMs = timeMs - (toLocalMs(timeMs) % dayMs) - 1;
+    const dayEndMs = beforeDayMs + dayMs;
+    const isRegular = toLocalMs(dayEndMs) - toLocalMs(beforeDayMs) === dayMs;
+    const isWhole = isRegular && beforeDayMs >= countedUntilMs && dayEndMs <= untilMs;
+    const toMs = Math.min(dayEndMs, untilMs);
+    total += isWhole ? (wholeDayCount ??= countBetween(beforeDayMs, toMs)) : countBetween(countedUntilMs, toMs);
+    countedUntilMs = toMs;
+  }
+  return total;
+}
+
 function findMatchAfter(cron: string, afterMs: number, timezone?: string): number {
   const next = new Cron(cron, timezone === undefined ? { utcOffset: 0 } : { timezone }).nextRun(new Date(afterMs));
   if (next === null) throw new Error('no date matches it');

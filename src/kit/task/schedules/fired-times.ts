@@ -4,6 +4,7 @@
 
 import { nextTimeMs } from './cron.js';
 import type { FiredTimes, ScheduleRecord } from '../stored/records.js';
+import { parseScheduledMs } from '../stored/scheduled-ids.js';
 import type { ScheduleTiming } from '../schedule-types.js';
 
 /** Each catch-up after missed times begins an interval. Above this number the oldest two are joined. */
@@ -11,8 +12,8 @@ const intervalsMax = 16;
 
 /** The intervals of a stored schedule. Workers of 0.3.0 add none, so every time up to their last task counts. */
 export function readFiredTimes({ fired = [], lastTaskId }: Pick<ScheduleRecord, 'fired' | 'lastTaskId'>): FiredTimes {
-  const lastMs = lastTaskId === undefined ? NaN : Date.parse(lastTaskId.slice(lastTaskId.lastIndexOf('@') + 1));
-  if (Number.isNaN(lastMs) || findInterval(fired, lastMs) !== undefined) return fired;
+  const lastMs = parseScheduledMs(lastTaskId ?? '');
+  if (lastMs === undefined || findInterval(fired, lastMs) !== undefined) return fired;
   const earlier = fired.filter(([, toMs]) => toMs < lastMs);
   return [...earlier.slice(0, -1), [earlier.at(-1)?.[0] ?? 0, lastMs], ...fired.slice(earlier.length)];
 }

@@ -1,6 +1,7 @@
 // Reads, writes and removes stored schedules without the task's schema, for the library, the CLI and the HTTP API.
 
 import type { Kvorum, Step } from '../../../client/index.js';
+import { omitUndefined } from '../../../client/internal.js';
 import { checkInteger, checkName, checkOptions } from '../../common/arguments.js';
 import { retryUntilResponse } from '../../common/commit.js';
 import { timedKey, type TaskKeys } from '../stored/layout.js';
@@ -8,7 +9,12 @@ import { encodeStoredRecord, parseSchedule, type ScheduleRecord, type StoredReco
 import type { SchedulePage, SchedulePageOptions, ScheduleStatus } from '../schedule-types.js';
 
 /** The highest format of schedules that this release can fire or replace. */
-export const scheduleFormatVersion = 1;
+export const scheduleFormatVersion = 2;
+
+/** A worker of 0.9.0 fires only format 1, which has none of these fields. */
+export function formatOf({ catchUp, group, priority }: Partial<ScheduleRecord>): number {
+  return (catchUp ?? group ?? priority) === undefined ? 1 : 2;
+}
 
 export function checkScheduleName(name: unknown): string {
   return checkName(name, 'the name of a schedule', 256);
@@ -43,7 +49,7 @@ export async function readSchedules(
     limit: limit + 1,
   })) {
     if (schedules.length === limit) return { schedules, next: schedules.at(-1)?.name };
-    const { timing, code, nextMs, lastTaskId, skipped } = parseSchedule(entry).header;
+    const { timing, code, nextMs, lastTaskId, skipped, catchUp, group, priority } = parseSchedule(entry).header;
     schedules.push({
       name: entry.keyText.slice(layout.schedulesPrefix.length),
       ...timing,
@@ -51,6 +57,7 @@ export async function readSchedules(
       nextMs,
       lastTaskId,
       skipped,
+      ...omitUndefined({ catchUp, group, priority }),
     });
   }
   return { schedules, next: undefined };

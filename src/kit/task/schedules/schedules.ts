@@ -3,7 +3,7 @@
 
 import { KvorumError } from '../../../base/errors.js';
 import type { Entry } from '../../../client/index.js';
-import { checkOptions } from '../../common/arguments.js';
+import { checkInteger, checkOptions } from '../../common/arguments.js';
 import { clockErrorMsMax } from '../../common/cluster-clock.js';
 import { isTransient, retryUntilResponse } from '../../common/commit.js';
 import { fingerprint } from '../../common/ids.js';
@@ -12,8 +12,9 @@ import { splitVersion } from '../../common/values.js';
 import { parseTiming } from './cron.js';
 import { rewindDelay, rewindDelaysOfRun } from './delay-rewind.js';
 import { addFiredTime, nextUnfiredMs, readFiredTimes } from './fired-times.js';
+import { countUnfired, findLatestUnfired } from './missed-times.js';
 import { parseTimedKey, timedKey } from '../stored/layout.js';
-import { buildMoveToReady, type TaskTransition } from '../stored/moves.js';
+import { buildGroupIndexWrites, buildMoveToReady, type TaskTransition } from '../stored/moves.js';
 import {
   encodeStoredRecord,
   parseTaskRecord,
@@ -21,25 +22,41 @@ import {
   type ScheduleRecord,
   type StoredRecord,
 } from '../stored/records.js';
-import { buildScheduleSteps, checkScheduleName, scheduleFormatVersion } from './schedule-records.js';
+import { buildScheduleSteps, checkScheduleName, formatOf, scheduleFormatVersion } from './schedule-records.js';
+import { buildScheduledId } from '../stored/scheduled-ids.js';
 import type { ScheduleOptions } from '../schedule-types.js';
-import type { QueueContext } from '../queue/settings.js';
+import { parsePlacement, type QueueContext } from '../queue/settings.js';
 import { checkNoFutureRevisionStamps } from '../queue/stamps.js';
 
 type Schedule = StoredRecord<ScheduleRecord>;
 
 /** How long a schedule that this worker cannot fire waits for the next try. */
 const retryDelayMs = 60_000;
+const catchUpMax = 1_000;
+/** The bounds of the interval at which a missed time checks whether the previous run has finished. */
+const catchUpWaitMsMin = 100;
+const catchUpWaitMsMax = 10_000;
 
 /** Creates or replaces a schedule. Returns whether that changed anything. */
 export async function defineSchedule(queue: QueueContext, name: string, options: ScheduleOptions): Promise<boolean> {
   const { kv, layout, codeVersion, clusterClock } = queue;
   const key = layout.schedulesPrefix + checkScheduleName(name);
-  const given = checkOptions(options, 'schedule', ['cron', 'timeZone', 'everyMs', 'input']);
+  const given = checkOptions(options, 'schedule', [
+    'cron',
+    'timeZone',
+    'everyMs',
+    'input',
+    'catchUp',
+    'group',
+    'priority',
+  ]);
   const timing = parseTiming(given);
   const payload = queue.inputFormat.encode('schedule', key, given.input);
+  const catchUp = given.catchUp === undefined ? undefined : checkInteger(given.catchUp, 'catchUp', 1, catchUpMax);
+  const settings = { catchUp, ...parsePlacement(given) };
   const definition = {
-    format: scheduleFormatVersion,
+    ...settings,
+    format: formatOf(settings),
     timing,
     hash: fingerprint(given.input),
     code: codeVersion,
@@ -53,7 +70,8 @@ export async function defineSchedule(queue: QueueContext, name: string, options:
     if (old !== undefined && (old.code > codeVersion || old.format > scheduleFormatVersion)) return false;
     const keepsTiming = old !== undefined && fingerprint(old.timing) === fingerprint(timing);
     const keepsInput = old?.hash === definition.hash && hasSameVersion(stored?.payload, payload);
-    if (keepsTiming && keepsInput && old.code === codeVersion) return mayHaveChanged;
+    const keepsSettings = Object.entries(settings).every(([field, value]) => Reflect.get(old ?? {}, field) === value);
+    if (keepsTiming && keepsInput && keepsSettings && old.code === codeVersion) return mayHaveChanged;
     const fired = readFiredTimes(old ?? {});
     const nowMs = clusterClock.wallMs();
     // A time that is due still fires, whatever a deployment changes.
@@ -174,52 +192,73 @@ async function fireSchedule(queue: QueueContext, name: string, timer: string, no
     const schedule = entry && parseSchedule(entry);
     const isDue = schedule !== undefined && schedule.header.nextMs <= nowMs;
     const run = isDue ? await planScheduledRun(queue, name, schedule, nowMs) : { compare: [], success: [] };
+    // While it catches up, its next time can be the very one to which its timer was put off.
+    const isRewritten = run.success.some((step) => 'put' in step && step.put === timer);
     const { succeeded } = await kv.txn({
       compare: [{ key, modRevision: entry?.modRevision ?? 0 }, ...run.compare],
-      success: [{ delete: timer }, ...run.success],
+      success: [...(isRewritten ? [] : [{ delete: timer }]), ...run.success],
     });
     if (succeeded) return;
   }
 }
 
-/** Plans one run for all the times that are due, or skips them while the previous run is unfinished. */
+/**
+ * Plans the run of one due time. Without `catchUp` that is the first, and the others are skipped, as all are while the
+ * previous run is unfinished. With it, the latest of the due times wait for their turns instead.
+ */
 async function planScheduledRun(
   queue: QueueContext,
   name: string,
-  schedule: Schedule,
+  { header, payload }: Schedule,
   nowMs: number,
 ): Promise<TaskTransition> {
   const { kv, layout } = queue;
-  const { header, payload } = schedule;
   if (header.format > scheduleFormatVersion) throw new Error(`it has format ${header.format}; upgrade the workers`);
-  const fired = addFiredTime(readFiredTimes(header), header.timing, header.nextMs);
-  const nextMs = nextUnfiredMs(fired, header.timing, nowMs);
-  const advance = (changes: Partial<ScheduleRecord>): TaskTransition['success'] =>
-    buildScheduleSteps(layout, name, {
-      header: { ...header, nextMs, fired, ...changes },
-      payload,
-    });
-  const id = `${name}@${new Date(header.nextMs).toISOString()}`;
+  const { timing, lastTaskId, catchUp, group, priority } = header;
+  const { timeMs, skippedCount } = chooseDueTime(header, nowMs);
+  const id = buildScheduledId(name, timeMs);
   const recordKey = layout.recordPrefix + id;
   const [existing, previous] = await Promise.all([
     kv.get(recordKey),
-    header.lastTaskId === undefined ? undefined : kv.get(layout.recordPrefix + header.lastTaskId),
+    lastTaskId === undefined ? undefined : kv.get(layout.recordPrefix + lastTaskId),
   ]);
+  const fired = addFiredTime(readFiredTimes(header), timing, timeMs);
+  const nextMs = nextUnfiredMs(fired, timing, catchUp === undefined ? nowMs : timeMs);
+  const advance = (changes: Partial<ScheduleRecord>): TaskTransition['success'] =>
+    buildScheduleSteps(layout, name, {
+      header: { ...header, nextMs, fired, skipped: header.skipped + skippedCount, ...changes },
+      payload,
+    });
   // This time has fired before if the schedule was defined again after the leader's clock went back.
   if (existing !== undefined) return { compare: [], success: advance({ lastTaskId: id }) };
   const previousRun = previous && parseTaskRecord(previous).header;
-  if (header.lastTaskId !== undefined && previousRun !== undefined && previousRun.outcome === undefined) {
+  if (lastTaskId !== undefined && previousRun !== undefined && previousRun.outcome === undefined) {
     // A worker that had not yet noticed a corrected clock may have delayed the run after `rewindSchedules`.
-    await rewindDelay(queue, layout, header.lastTaskId, previousRun);
-    return { compare: [], success: advance({ skipped: header.skipped + 1 }) };
+    await rewindDelay(queue, layout, lastTaskId, previousRun);
+    if (catchUp === undefined) return { compare: [], success: advance({ skipped: header.skipped + skippedCount + 1 }) };
+    const waitMs = Math.min(Math.max((nowMs - previousRun.createdMs) / 4, catchUpWaitMsMin), catchUpWaitMsMax);
+    return { compare: [], success: [{ put: timedKey(layout.scheduleTimersPrefix, nowMs + waitMs, name), value: '' }] };
   }
-  const record = encodeStoredRecord({ hash: header.hash, createdMs: nowMs }, payload);
+  const record = { hash: header.hash, group, priority, createdMs: nowMs };
   return {
     compare: [{ key: recordKey, exists: false }],
     success: [
       ...advance({ lastTaskId: id }),
-      { put: recordKey, value: record },
-      buildMoveToReady(layout, { id }, nowMs),
+      { put: recordKey, value: encodeStoredRecord(record, payload) },
+      buildMoveToReady(layout, { id, group, priority }, nowMs),
+      ...buildGroupIndexWrites(layout, id, record),
     ],
+  };
+}
+
+/** Returns the time to run, and how many other due times will not. */
+function chooseDueTime(header: ScheduleRecord, nowMs: number): { timeMs: number; skippedCount: number } {
+  const { timing, nextMs, catchUp } = header;
+  const fired = readFiredTimes(header);
+  const skippedCount = Math.max(0, 1 + countUnfired(fired, timing, nextMs, nowMs) - (catchUp ?? 1));
+  if (catchUp === undefined || skippedCount === 0) return { timeMs: nextMs, skippedCount };
+  return {
+    timeMs: findLatestUnfired(fired, timing, { afterMs: nextMs, untilMs: nowMs, count: catchUp }),
+    skippedCount,
   };
 }

@@ -11,15 +11,16 @@ import { kitLimits } from '../../common/limits.js';
 import type { StoredTrace } from '../../common/trace-context.js';
 import { traceCreation, type TraceSource } from '../../common/tracer.js';
 import { longestKeepMs, readWorkers } from '../queue/queue-workers.js';
-import { buildMoveToDelayed, buildMoveToReady } from '../stored/moves.js';
+import type { TaskPlacement } from '../stored/layout.js';
+import { buildGroupIndexWrites, buildMoveToDelayed, buildMoveToReady, groupIndexKey } from '../stored/moves.js';
 import { encodeStoredRecord, parseTaskRecord } from '../stored/records.js';
-import type { QueueContext } from '../queue/settings.js';
+import { parsePlacement, type QueueContext } from '../queue/settings.js';
 import { checkNoFutureRevisionStamps } from '../queue/stamps.js';
 import { expiredIndexKey } from '../queue/sweeper.js';
 import { checkTime } from '../queue/times.js';
 import type { StartOptions } from '../types.js';
 
-export interface NewTask {
+export interface NewTask extends TaskPlacement {
   readonly id: string;
   readonly key: string | undefined;
   readonly dueMs: number | undefined;
@@ -52,12 +53,13 @@ export class TaskStarter {
   /** Validates the arguments of `start`. */
   prepare(value: unknown, options: StartOptions, tx?: TransactionScope, traceOf: TraceSource = traceCreation): NewTask {
     const { kv, layout, inputFormat } = this.#queue;
-    const given = checkOptions(options, 'start', ['id', 'key', 'at']);
+    const given = checkOptions(options, 'start', ['id', 'key', 'at', 'group', 'priority']);
     const id = given.id === undefined ? newId(kv, tx) : checkName(given.id, 'id');
     const dueMs = given.at === undefined ? undefined : checkTime(kv.clock, given.at, 'at');
     return {
       id,
       key: given.key === undefined ? undefined : checkName(given.key, 'key'),
+      ...parsePlacement(given),
       dueMs,
       input: inputFormat.encode('start', layout.prefix + id, value),
       inputHash: fingerprint(value),
@@ -70,24 +72,24 @@ export class TaskStarter {
     const { kv, layout } = this.#queue;
     await this.#prepareStart(task);
     const key = layout.recordPrefix + task.id;
-    let replaced: { modRevision: number; endedKey: string } | undefined;
+    let replaced: { modRevision: number; indexKeys: readonly string[] } | undefined;
     for (;;) {
       const createdMs = Math.floor(kv.clock.wallMs());
       const steps = this.#buildStartSteps(task, createdMs);
       const transaction = {
         compare: [{ key, modRevision: replaced?.modRevision ?? 0 }],
-        success: [...(replaced === undefined ? [] : [{ delete: replaced.endedKey }]), ...steps],
+        success: [...(replaced?.indexKeys ?? []).map((indexKey) => ({ delete: indexKey })), ...steps],
         failure: [{ get: key }],
       };
       const { response, wasRetried } = await retryUntilResponse(kv, () => kv.txn(transaction));
       if (response.succeeded) return true;
       const existing = response.results[0]?.entry;
-      const endedKey = existing && (await this.#expiredIndexKey(task, existing));
-      if (existing !== undefined && endedKey === undefined) {
+      const indexKeys = existing && (await this.#expiredIndexKeys(task, existing));
+      if (existing !== undefined && indexKeys === undefined) {
         // After a lost response, the record may be the one that this call wrote.
         return wasRetried && parseTaskRecord(existing).header.createdMs === createdMs;
       }
-      replaced = existing && endedKey !== undefined ? { modRevision: existing.modRevision, endedKey } : undefined;
+      replaced = existing && indexKeys && { modRevision: existing.modRevision, indexKeys };
     }
   }
 
@@ -106,9 +108,9 @@ export class TaskStarter {
     ]);
     const started = ready.then(async ([early]) => {
       const existing = isRepeat ? await tx.get(key) : early;
-      const endedKey = existing && (await this.#expiredIndexKey(task, existing));
-      if (existing !== undefined && endedKey === undefined) return false;
-      if (endedKey !== undefined) tx.delete(endedKey);
+      const indexKeys = existing && (await this.#expiredIndexKeys(task, existing));
+      if (existing !== undefined && indexKeys === undefined) return false;
+      for (const indexKey of indexKeys ?? []) tx.delete(indexKey);
       this.writeInScope(tx, task);
       return true;
     });
@@ -132,10 +134,11 @@ export class TaskStarter {
   }
 
   /**
-   * If the record has expired, returns the task's key in the index of ended tasks. Throws CONFLICT if the
+   * If the record has expired, returns the keys in the indexes that the new task must delete. Throws CONFLICT if the
    * record is live and has other input.
    */
-  async #expiredIndexKey({ id, inputHash }: NewTask, existing: Entry): Promise<string | undefined> {
+  async #expiredIndexKeys(task: NewTask, existing: Entry): Promise<string[] | undefined> {
+    const { id, inputHash } = task;
     const { kv, layout, clusterClock } = this.#queue;
     const { header } = parseTaskRecord(existing);
     if (header.endedMs !== undefined) await clusterClock.sync();
@@ -145,7 +148,9 @@ export class TaskStarter {
       // The workers' `keepMs` applies. This process's own serves only if no worker has left one.
       const keepMs = longestKeepMs(await readWorkers(kv, layout)) ?? header.keepMs ?? this.#queue.keepMs;
       const expiredKey = expiredKeyAfter(keepMs);
-      if (expiredKey !== undefined) return expiredKey;
+      const groupKey = groupIndexKey(layout, id, header);
+      const leavesGroup = groupKey !== undefined && groupKey !== groupIndexKey(layout, id, task);
+      if (expiredKey !== undefined) return leavesGroup ? [expiredKey, groupKey] : [expiredKey];
     }
     if (header.hash === inputHash) return undefined;
     const message = `task ${layout.prefix}${id} was started with other input; use a new id for new work`;
@@ -153,17 +158,20 @@ export class TaskStarter {
   }
 
   #buildStartSteps(
-    { id, key, dueMs, input, inputHash, trace }: NewTask,
+    { id, key, group, priority, dueMs, input, inputHash, trace }: NewTask,
     createdMs: number,
   ): (PutStep | PutStampedStep)[] {
     const { layout, clusterClock } = this.#queue;
-    const header = { hash: inputHash, key, createdMs, trace };
+    const header = { hash: inputHash, key, group, priority, createdMs, trace };
+    const queueEntry = { id, key, group, priority };
+    const indexWrites = buildGroupIndexWrites(layout, id, header);
     if (dueMs !== undefined && dueMs > clusterClock.wallMs()) {
-      return buildMoveToDelayed(layout, { id, key }, { header, payload: input }, dueMs);
+      return [...buildMoveToDelayed(layout, queueEntry, { header, payload: input }, dueMs), ...indexWrites];
     }
     return [
       { put: layout.recordPrefix + id, value: encodeStoredRecord(header, input) },
-      buildMoveToReady(layout, { id, key }, createdMs),
+      buildMoveToReady(layout, queueEntry, createdMs),
+      ...indexWrites,
     ];
   }
 

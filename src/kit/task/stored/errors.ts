@@ -25,6 +25,7 @@ export class TaskError extends Error {
 }
 
 const retryBrandSymbol = Symbol.for('kvorum.retry');
+const postponeBrandSymbol = Symbol.for('kvorum.postpone');
 const yearMs = 365 * 86_400_000;
 
 /** The options of `Retry`. */
@@ -52,16 +53,54 @@ export class Retry extends Error {
 
   constructor(options: RetryErrorOptions) {
     const { afterMs, message, cause } = checkOptions(options, 'Retry', ['afterMs', 'message', 'cause']);
-    const wholeMs = typeof afterMs === 'number' ? Math.max(0, Math.ceil(afterMs)) : afterMs;
-    const delayMs = checkInteger(wholeMs, 'afterMs', 0, yearMs);
+    const delayMs = checkDelay(afterMs);
     super(message ?? `the handler asked for a retry after ${delayMs} ms`, cause === undefined ? {} : { cause });
     this.afterMs = delayMs;
     Object.defineProperty(this, retryBrandSymbol, { value: true });
   }
 }
 
-/** The delay that a `Retry` asks for, also one from another copy of the package. */
+/** The options of `Postpone`. */
+export interface PostponeOptions {
+  /** The delay, up to a year. A fraction is rounded up, and a negative delay counts as 0. */
+  readonly afterMs: number;
+}
+
+/**
+ * Throw this from a task's handler or step to run it again later. It uses no attempt and is not reported as an error.
+ * Writes to `tx` are dropped, and the task keeps its ordering key. The constructor throws INVALID_ARGUMENT.
+ *
+ * @example
+ * ```ts
+ * import { Postpone } from 'kvorum/kit';
+ *
+ * throw new Postpone({ afterMs: 30_000 });
+ * ```
+ */
+export class Postpone extends Error {
+  override readonly name: string = 'Postpone';
+  readonly afterMs: number;
+
+  constructor(options: PostponeOptions) {
+    const delayMs = checkDelay(checkOptions(options, 'Postpone', ['afterMs']).afterMs);
+    super(`the handler postponed its task by ${delayMs} ms`);
+    this.afterMs = delayMs;
+    Object.defineProperty(this, postponeBrandSymbol, { value: true });
+  }
+}
+
+function checkDelay(afterMs: unknown): number {
+  return checkInteger(typeof afterMs === 'number' ? Math.max(0, Math.ceil(afterMs)) : afterMs, 'afterMs', 0, yearMs);
+}
+
+/** This and `requestedDelayMs` also recognize the errors of another copy of the package. */
+export function isPostponement(error: unknown): error is Postpone {
+  return error instanceof Error && postponeBrandSymbol in error;
+}
+
+/** The delay that a `Retry` or a `Postpone` asks for. */
 export function requestedDelayMs(error: unknown): number | undefined {
+  if (isPostponement(error)) return error.afterMs;
   return error instanceof Error && retryBrandSymbol in error ? (error as unknown as Retry).afterMs : undefined;
 }
 

@@ -2,6 +2,7 @@
 //
 //   t/<id>               the record: input, and later the decision, result or error
 //   q/<n>/<stamp>        ready, in partition n
+//   q/g/<group>\0<priority><stamp>   ready, in the backlog of its group
 //   at/<time><id>        delayed, or suspended in a step that waits
 //   kw/<key>\0<stamp>    waiting for its ordering key
 //   run/<id>             claimed
@@ -23,8 +24,14 @@
 //   overdue/<id>\0<n>    a handler that outlasts its attempt, under its worker's lease
 //   fence                written by a forced discard, so that the workers check their claims
 //   rescan               written when keys have been restored, so that the workers read the queue again
+//   g/<group>\0<id>      the index of a group, for as long as the record exists; holds the task's creation time
+//   pergroup             the limits that apply to each group
+//   gl/<group>           the limits of one group, and whether it is paused
+//   gs/<group>           the recent claims of a group that has a rate limit
+//   dispatcher           written by the worker that gives out the turns, under its lease
+//   turn/<worker>/<n>    tasks of the backlogs that a worker may claim (`turns.ts`), under the same lease
 //
-// A task is under exactly one of the six keys from q/ to x/. It moves by a transaction that compares the key
+// A task is under exactly one of the seven keys from q/ to x/. It moves by a transaction that compares the key
 // that it leaves.
 
 import { Hash64 } from '../../../base/hash.js';
@@ -45,6 +52,8 @@ export const taskStates: readonly TaskState[] = [
 export const queuePartitionCount = 16;
 export const allPartitionIndexes: readonly number[] = Array.from({ length: queuePartitionCount }, (_, index) => index);
 export const revisionStampDigits = 20;
+export const priorityMax = 1_000_000;
+const priorityDigits = 5;
 const timeDigits = 12;
 export const timeMsMax = 16 ** timeDigits - 1;
 
@@ -81,6 +90,17 @@ export function hashTask({ id, key }: { readonly id: string; readonly key?: stri
   return new Hash64().addText(key ?? id).lowWord() >>> 0;
 }
 
+/** What decides when a task has its turn. A priority of 0 is left out. */
+export interface TaskPlacement {
+  readonly group?: string | undefined;
+  readonly priority?: number | undefined;
+}
+
+/** The backlog of a task, which is '' if it has only a priority. A task with neither has none. */
+export function backlogOf({ group, priority }: TaskPlacement): string | undefined {
+  return group ?? (priority === undefined ? undefined : '');
+}
+
 /** The fields are directories: an id, key or worker id completes them. */
 export class TaskKeys {
   readonly prefix: string;
@@ -103,7 +123,14 @@ export class TaskKeys {
   readonly scheduleTimersPrefix: string;
   readonly workers: string;
   readonly overduePrefix: string;
-  /** These four are single keys. */
+  readonly backlogsPrefix: string;
+  readonly groupIndexesPrefix: string;
+  readonly groupLimitsPrefix: string;
+  readonly groupStartsPrefix: string;
+  readonly turnsPrefix: string;
+  /** The rest are single keys. */
+  readonly perGroupLimitsKey: string;
+  readonly dispatcherKey: string;
   readonly fenceKey: string;
   readonly rescanKey: string;
   readonly limitsKey: string;
@@ -130,6 +157,13 @@ export class TaskKeys {
     this.scheduleTimersPrefix = `${prefix}ct/`;
     this.workers = `${prefix}w/`;
     this.overduePrefix = `${prefix}overdue/`;
+    this.backlogsPrefix = `${prefix}q/g/`;
+    this.groupIndexesPrefix = `${prefix}g/`;
+    this.groupLimitsPrefix = `${prefix}gl/`;
+    this.groupStartsPrefix = `${prefix}gs/`;
+    this.turnsPrefix = `${prefix}turn/`;
+    this.perGroupLimitsKey = `${prefix}pergroup`;
+    this.dispatcherKey = `${prefix}dispatcher`;
     this.fenceKey = `${prefix}fence`;
     this.rescanKey = `${prefix}rescan`;
     this.limitsKey = `${prefix}limits`;
@@ -146,6 +180,34 @@ export class TaskKeys {
    */
   partitionPrefixFor(task: Parameters<typeof hashTask>[0]): string {
     return this.partitionPrefix(hashTask(task) % queuePartitionCount);
+  }
+
+  backlogPrefix(group: string): string {
+    return `${this.backlogsPrefix}${group}\0`;
+  }
+
+  groupOfBacklogKey(key: string): string {
+    return key.slice(this.backlogsPrefix.length).split('\0', 1)[0] ?? '';
+  }
+
+  /**
+   * Where a task becomes ready. One that still needs its ordering key passes through a partition, even if it has a
+   * backlog, because the partition keeps the order of that key.
+   */
+  readyPrefixFor(task: Parameters<typeof hashTask>[0] & TaskPlacement & { holdsKey?: boolean | undefined }): string {
+    const backlog = backlogOf(task);
+    if (backlog === undefined || (task.key !== undefined && task.holdsKey !== true))
+      return this.partitionPrefixFor(task);
+    return this.backlogPrefix(backlog) + toPaddedHex(priorityMax - (task.priority ?? 0), priorityDigits);
+  }
+
+  groupIndexPrefix(group: string): string {
+    return `${this.groupIndexesPrefix}${group}\0`;
+  }
+
+  /** Without a worker, the turns that are open to all. */
+  workerTurnsPrefix(workerId = 'all'): string {
+    return `${this.turnsPrefix}${workerId}/`;
   }
 
   orderingKeyWaitersPrefix(key: string): string {

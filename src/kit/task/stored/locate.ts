@@ -96,7 +96,7 @@ async function searchTask(
     const held = await kv.get(name, { revision });
     if (held !== undefined) return { ...found, location: await findLocation(kv, layout, state, held) };
   }
-  const prefixes = [layout.partitionPrefixFor({ id, key })];
+  const prefixes = listReadyPrefixes(layout, id, record.header);
   if (key !== undefined && budget === undefined) prefixes.unshift(layout.orderingKeyWaitersPrefix(key));
   for await (const page of readLikelyPages(kv, layout, { ...found, id }, prefixes, budget)) {
     const held = page.find((candidate) => tryParseQueueEntry(candidate)?.id === id);
@@ -107,6 +107,12 @@ async function searchTask(
   if (budget !== undefined) return undefined;
   const message = `task ${layout.prefix}${id} has a record but is in no queue; keys below its prefix were deleted or only partly copied`;
   throw new KvorumError('INVALID_VALUE', message, { details: { key: entry.keyText } });
+}
+
+/** The prefixes below which a task can be ready: its backlog if it has one, and its partition. */
+export function listReadyPrefixes(layout: TaskKeys, id: string, record: TaskRecord): string[] {
+  const task = { ...record, id, holdsKey: true };
+  return [...new Set([layout.readyPrefixFor(task), layout.partitionPrefixFor(task)])];
 }
 
 /**
@@ -125,7 +131,7 @@ async function* readLikelyPages(
     for await (const entry of scanWithinBudget(kv, { ...range, revision }, budget)) page.push(entry);
     return page;
   };
-  yield read(rangeOfRevision(layout.partitionPrefixFor({ id, key: record.header.key }), recordRevision));
+  yield read(rangeOfRevision(layout.readyPrefixFor({ ...record.header, id }), recordRevision));
   const locator = await kv.get(layout.locatorPrefix + id, { revision });
   if (locator !== undefined && locator.modRevision > recordRevision)
     for (const prefix of prefixes) yield read(rangeOfRevision(prefix, locator.modRevision));
@@ -161,11 +167,11 @@ function estimateQueuedMs({ createdMs, dueMs }: TaskRecord): number {
   return dueMs ?? createdMs;
 }
 
-function tryParseQueueEntry({ value }: Entry): TaskQueueEntry | undefined {
+export function tryParseQueueEntry({ value }: Entry): TaskQueueEntry | undefined {
   return tryParseRecord<TaskQueueEntry>(value, { id: 'string' });
 }
 
-function rangeOfRevision(prefix: string, revision: number): RangeOptions {
+export function rangeOfRevision(prefix: string, revision: number): { start: string; end: string } {
   return { start: prefix + firstStampOfRevision(revision), end: prefix + firstStampOfRevision(revision + 1) };
 }
 
@@ -187,9 +193,11 @@ export function buildStatus(
   location: TaskLocation | undefined,
 ): TaskStatus {
   const record = stored.header;
-  const { key, createdMs, endedMs, decision, error, undoCause, skipped } = record;
+  const { key, group, priority, createdMs, endedMs, decision, error, undoCause, skipped } = record;
   const optional = {
     key,
+    group,
+    priority,
     dueMs: location?.state === 'delayed' ? record.dueMs : undefined,
     waitingFor: location?.state === 'delayed' ? record.waitingFor : undefined,
     endedMs,

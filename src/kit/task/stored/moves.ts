@@ -4,7 +4,14 @@
 
 import type { CompareOptions, Kvorum, PutStampedStep, PutStep, Step } from '../../../client/index.js';
 import { buildHolderHint } from './key-holders.js';
-import { prefixRangeEnd, revisionStampDigits, timedKey, type TaskKeys } from './layout.js';
+import {
+  backlogOf,
+  prefixRangeEnd,
+  revisionStampDigits,
+  timedKey,
+  type TaskKeys,
+  type TaskPlacement,
+} from './layout.js';
 import { buildLocatedAppend } from './locators.js';
 import {
   encodeStoredRecord,
@@ -29,13 +36,23 @@ export interface TaskTransition {
 /** For the commit that creates the task's record. */
 export function buildMoveToReady(
   layout: TaskKeys,
-  { id, key }: Pick<TaskQueueEntry, 'id' | 'key'>,
+  { id, key, group, priority }: TaskQueueEntry,
   createdMs: number,
 ): PutStampedStep {
-  return {
-    putStamped: layout.partitionPrefixFor({ id, key }),
-    value: encodeQueueEntry({ id, key, queuedMs: createdMs }),
-  };
+  const queueEntry = { id, key, group, priority, queuedMs: createdMs };
+  return { putStamped: layout.readyPrefixFor(queueEntry), value: encodeQueueEntry(queueEntry) };
+}
+
+/** The task's key in the index of its group, if it has a backlog. */
+export function groupIndexKey(layout: TaskKeys, id: string, placement: TaskPlacement): string | undefined {
+  const backlog = backlogOf(placement);
+  return backlog === undefined ? undefined : layout.groupIndexPrefix(backlog) + id;
+}
+
+/** For the commit that creates the task's record. The creation time separates tasks that have had the same id. */
+export function buildGroupIndexWrites(layout: TaskKeys, id: string, record: TaskRecord): PutStep[] {
+  const key = groupIndexKey(layout, id, record);
+  return key === undefined ? [] : [{ put: key, value: `${record.createdMs}` }];
 }
 
 /** For any later commit. */
@@ -44,7 +61,7 @@ export function buildReturnToReady(
   queueEntry: TaskQueueEntry,
   clock: Kvorum['clock'],
 ): [PutStampedStep, PutStep] {
-  return buildLocatedAppend(layout, layout.partitionPrefixFor(queueEntry), queueEntry, clock);
+  return buildLocatedAppend(layout, layout.readyPrefixFor(queueEntry), queueEntry, clock);
 }
 
 /** The record keeps `dueMs`, so that the key of a delayed task can be found from its id. */
@@ -78,10 +95,13 @@ export function buildMoveToEnd(
     { ...header, dueMs: undefined, waitingFor: undefined, undoCause, outcome, endedMs, attempts },
     payload,
   );
+  // `queue/sweeper.ts` parses this value.
+  const backlog = backlogOf(header);
+  const indexValue = backlog === undefined ? outcome : `${outcome} 0 ${backlog}`;
   const indexWrite =
     outcome === 'dead'
       ? { put: layout.dead + id, value: encodeQueueEntry({ ...queueEntry, worker: undefined, stuckAt: undefined }) }
-      : { put: timedKey(layout.ended, endedMs, id), value: outcome };
+      : { put: timedKey(layout.ended, endedMs, id), value: indexValue };
   return [{ put: layout.recordPrefix + id, value: record }, indexWrite];
 }
 

@@ -6,12 +6,13 @@ import type { ErrorDetails, ErrorRecord } from '../../common/errors.js';
 import type { StoredTrace } from '../../common/trace-context.js';
 import type { ScheduleTiming } from '../schedule-types.js';
 import type { SkippedSteps, TaskWait } from '../types.js';
+import { backlogOf, type TaskPlacement } from './layout.js';
 
 /**
  * A queue entry is the value of the key that holds an unfinished task in its current state. It is copied to the
  * next key when the state changes.
  */
-export interface TaskQueueEntry {
+export interface TaskQueueEntry extends TaskPlacement {
   readonly id: string;
   readonly key?: string | undefined;
   /** The task holds its ordering key, from its first claim until it ends. */
@@ -58,7 +59,7 @@ export type Outcome = 'succeeded' | 'cancelled' | 'discarded' | 'dead';
  * The header of a task's record. The payload that follows it is the input, perhaps in an envelope;
  * after success it is the result, and after a cancel or discard it is empty.
  */
-export interface TaskRecord {
+export interface TaskRecord extends TaskPlacement {
   /** The fingerprint of the input. */
   readonly hash: string;
   readonly key?: string | undefined;
@@ -137,7 +138,7 @@ export interface HistoryEntry extends StepTimes {
 }
 
 /** The header of a schedule. The payload that follows it is the input of every run. */
-export interface ScheduleRecord {
+export interface ScheduleRecord extends TaskPlacement {
   readonly format: number;
   readonly timing: ScheduleTiming;
   /** The fingerprint of the input. */
@@ -146,6 +147,7 @@ export interface ScheduleRecord {
   readonly nextMs: number;
   readonly lastTaskId?: string | undefined;
   readonly skipped: number;
+  readonly catchUp?: number | undefined;
   /** See `schedules/fired-times.ts`. */
   readonly fired?: FiredTimes | undefined;
 }
@@ -169,9 +171,15 @@ export const noPayload: Uint8Array = new Uint8Array(0);
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const newlineByte = 10;
+/**
+ * Added to the stored `code` of a task that has a backlog. A worker of 0.9.0 moves queue entries whole, and claims none
+ * whose `code` is above its own, which is at most half of this.
+ */
+const backlogCodeOffset = 2_000_000_000;
 
 export function encodeQueueEntry(queueEntry: TaskQueueEntry): string {
-  return JSON.stringify(queueEntry);
+  if (backlogOf(queueEntry) === undefined) return JSON.stringify(queueEntry);
+  return JSON.stringify({ ...queueEntry, code: backlogCodeOffset + ((queueEntry.code ?? 0) % backlogCodeOffset) });
 }
 
 export function encodeStoredRecord(
@@ -189,7 +197,9 @@ export function encodeStoredRecord(
 
 /** This and the other parsers throw INVALID_VALUE. */
 export function parseQueueEntry(entry: StoredEntry): TaskQueueEntry {
-  return parseStoredRecord<TaskQueueEntry>(entry, 'id').header;
+  const { header } = parseStoredRecord<TaskQueueEntry>(entry, 'id');
+  const { code = 0 } = header;
+  return code < backlogCodeOffset ? header : { ...header, code: code - backlogCodeOffset || undefined };
 }
 
 export function parseTaskRecord(entry: StoredEntry): StoredRecord<TaskRecord> {

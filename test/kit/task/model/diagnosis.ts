@@ -4,7 +4,7 @@
 import type { TaskState, TaskStatus } from '../../../../src/kit/index.js';
 import { readOverview } from '../../../../src/kit/overview/overview.js';
 import { hasEnded, stepsOf, type ModelTask } from './model.js';
-import { longWaitMs, queuePrefixes } from './scenario.js';
+import { groups, longWaitMs, queuePrefixes } from './scenario.js';
 import type { World } from './world.js';
 
 const unfinishedStates: readonly TaskState[] = ['ready', 'delayed', 'waiting', 'running', 'stuck', 'dead'];
@@ -105,6 +105,12 @@ async function checkFigures(world: World, statuses: Statuses): Promise<string[]>
     const count = (wanted: TaskState): number => listed.filter(({ state }) => state === wanted).length;
     const blocked = listed.filter(({ blockedBy }) => blockedBy !== undefined).length;
     const counts = await world.queues[prefix].counts();
+    for (const group of groups) {
+      const { ended: _, workers: __, ...own } = await world.queues[prefix].counts({ group });
+      const unfinished = own.ready + own.delayed + own.waiting + own.running + own.dead;
+      if (unfinished !== listed.filter((status) => status.group === group).length)
+        complaints.push(`the group ${group} of ${prefix} has the counts ${JSON.stringify(own)}`);
+    }
     const summary = summaries[at];
     const expected = [count('stuck'), count('dead'), count('stuck'), count('dead'), blocked, 0].join();
     const shown = [

@@ -36,6 +36,9 @@ export interface ModelTask {
   readonly queue: QueuePrefix;
   readonly id: string;
   readonly key: string | undefined;
+  readonly group: string | undefined;
+  /** It has a group or a priority, so the previous release must not run it. */
+  readonly hasBacklog: boolean;
   readonly parent: string | undefined;
   readonly program: Program;
   readonly effects: Effect[];
@@ -98,6 +101,8 @@ export class Model {
     'a/': { isPaused: false, limitsRevision: 0, startsMs: [] },
     'b/': { isPaused: false, limitsRevision: 0, startsMs: [] },
   };
+  /** The stored limits of each group, by the queue's prefix followed by the group. */
+  readonly groupLimits = new Map<string, { isPaused?: boolean; running?: number }>();
   /** The latest revision that the model has applied. */
   revision = 0;
   /** The rules that are new in this release hold only if no worker of the previous one has run. */
@@ -148,6 +153,7 @@ export class Model {
       const { by, claimRevision } = task.stopped;
       this.require(claimRevision !== undefined, `${taskName} began to work after ${by}`);
     }
+    this.require(!worker.isPreviousRelease || task?.hasBacklog !== true, `the previous release ran ${taskName}`);
     this.require(nowMs >= (task?.notBeforeMs ?? 0) - timeSlackMs, `${taskName} began before its time`);
     if (!isDisturbed && !worker.isGone) this.#checkRunningLimit(worker.queue, taskName);
     const call = { task: taskName, worker, beganMs: nowMs, isExempt: isDisturbed };
@@ -171,6 +177,7 @@ export class Model {
 
   #apply(key: string, entry: Entry | undefined): void {
     if (key.startsWith(effectsPrefix) && entry !== undefined) return this.#applyEffect(entry.json<Effect>());
+    if (/^.\/gl\//.test(key)) return void this.groupLimits.set(key.replace('gl/', ''), entry?.json() ?? {});
     const [, queue, directory, id = ''] = /^([ab]\/)(t|run|cancel|j)\/([^\0]*)/.exec(key) ?? [];
     if (directory === 't' && entry !== undefined) return this.#applyRecord(queue as QueuePrefix, id, entry);
     const task = this.tasks.get(`${queue}${id}`);
@@ -182,7 +189,7 @@ export class Model {
 
   #applyRecord(queue: QueuePrefix, id: string, entry: Entry): void {
     const record = parseTaskRecord(entry);
-    const { outcome, decision, error, key } = record.header;
+    const { outcome, decision, error, key, group, priority } = record.header;
     const name = queue + id;
     let task = this.tasks.get(name);
     if (task === undefined) {
@@ -191,7 +198,20 @@ export class Model {
       const program = JSON.parse(Buffer.from(input).toString()) as Program;
       const flags = { hasError: false, hasCancelRequest: false, wasClaimed: false, mayRepeat: false };
       const lists = { effects: [], messages: [], received: [] };
-      task = { name, queue, id, key, parent, program, deaths: 0, notBeforeMs: 0, ...flags, ...lists };
+      task = {
+        name,
+        queue,
+        id,
+        key,
+        group,
+        hasBacklog: (group ?? priority) !== undefined,
+        parent,
+        program,
+        deaths: 0,
+        notBeforeMs: 0,
+        ...flags,
+        ...lists,
+      };
       this.tasks.set(name, task);
       const stoppedBy = this.tasks.get(parent ?? '')?.stopped?.by;
       this.require(stoppedBy === undefined, `${parent} started the child ${name} after ${stoppedBy}`);
@@ -199,6 +219,7 @@ export class Model {
     this.require(!hasEnded(task) || outcome === task.outcome, `${name} was ${task.outcome}, and is now ${outcome}`);
     const isUnexpected = task.stopped !== undefined && (outcome === 'succeeded' || outcome === 'dead');
     this.require(!isUnexpected, `${name} is ${outcome} after ${task.stopped?.by}`);
+    this.require(group === task.group, `${name} has moved from the group ${task.group} to ${group}`);
     if (outcome === 'dead' && task.outcome !== 'dead') task.deaths++;
     Object.assign(task, { outcome, decision, hasError: error !== undefined });
   }
@@ -208,6 +229,7 @@ export class Model {
     if (entry?.version !== 1) return;
     const holder = this.keyHolder(task);
     this.require(holder === undefined, `${task.name} was claimed while ${holder?.name} holds its ordering key`);
+    this.#checkGroupLimits(task);
     const isFirstClaim = !task.wasClaimed;
     task.wasClaimed = true;
     const queue = this.queues[task.queue];
@@ -219,6 +241,15 @@ export class Model {
     queue.startsMs = [...queue.startsMs.filter((ms) => ms > nowMs - rateWindowMs + timeSlackMs), nowMs];
     const isWithinRate = queue.startsMs.length <= (queue.starts ?? Infinity);
     this.require(isWithinRate, `${task.queue} started more than ${queue.starts} tasks in ${rateWindowMs} ms`);
+  }
+
+  #checkGroupLimits({ name, queue, group }: ModelTask): void {
+    const { isPaused = false, running = Infinity } = this.groupLimits.get(`${queue}${group}`) ?? {};
+    const claimed = [...this.tasks.values()].filter(
+      (task) => task.queue === queue && task.group === group && task.claimRevision !== undefined,
+    );
+    this.require(!isPaused, `${name} was claimed while its group is paused`);
+    this.require(claimed.length <= running, `${name} was claimed beyond the limit of its group`);
   }
 
   #applyEffect(effect: Effect): void {

@@ -39,6 +39,11 @@ export class Operator {
       case 'resume':
       case 'limit':
         return this.#changeLimits(action);
+      case 'pauseGroup':
+      case 'resumeGroup':
+      case 'limitGroup':
+      case 'cancelGroup':
+        return this.#changeGroup(action);
       case 'schedule':
       case 'unschedule':
         return this.#changeSchedule(action);
@@ -159,12 +164,28 @@ export class Operator {
     return result;
   }
 
-  async #start({ queue, program, key, delayMs, copies }: ActionOf<'start'>): Promise<void> {
+  async #changeGroup({ kind, queue, group }: Extract<Action, { group: string }>): Promise<void> {
+    const jobs = this.#world.queues[queue];
+    if (kind === 'pauseGroup') return jobs.pause({ group });
+    if (kind === 'resumeGroup') return jobs.resume({ group });
+    if (kind === 'limitGroup') return jobs.limit({ running: 1 }, { group });
+    const open = [...this.#model.tasks.values()].filter(
+      (task) => task.queue === queue && task.group === group && isOpen(task),
+    );
+    this.count(`cancelling a group returned ${(await jobs.cancel({ group })) > 0}`);
+    await this.#world.sync();
+    for (const { name, outcome, decision, hasCancelRequest } of open) {
+      const isStopped = outcome !== undefined || decision === 'confirm' || hasCancelRequest;
+      this.#model.require(isStopped, `${name} goes on after its group was cancelled`);
+    }
+  }
+
+  async #start({ queue, program, key, delayMs, copies, placement }: ActionOf<'start'>): Promise<void> {
     const { kv, queues, previousQueues = queues } = this.#world;
     const at = delayMs === 0 ? undefined : Math.ceil(kv.clock.wallMs()) + delayMs;
     for (let copy = 0; copy < copies; copy++) {
       const id = `t${this.#nextNumber++}`;
-      const options = { id, key: key ?? undefined, at };
+      const options = { id, key: key ?? undefined, at, ...(copy !== 1 && placement) };
       const first = await (copy === 1 ? previousQueues : queues)[queue].start(program, options);
       const isRepeatNew = copy === 2 && (await queues[queue].start(program, options)).isNew;
       await this.#world.sync();

@@ -5,7 +5,7 @@ import * as fc from 'fast-check';
 import { diagnose, type Statuses } from './diagnosis.js';
 import { standingRuns, stepsOf, type ModelTask } from './model.js';
 import { Operator } from './operator.js';
-import { attemptTimeoutMs, queuePrefixes, scenarios, type Scenario } from './scenario.js';
+import { attemptTimeoutMs, groups, queuePrefixes, scenarios, type Scenario } from './scenario.js';
 import { World, type Kit } from './world.js';
 
 /** Longer than the longest backoff, and than the interval at which a parent checks its children. */
@@ -45,6 +45,9 @@ export async function runScenario(
   await checkOverdueHandlers(world, operator);
   for (const queue of queuePrefixes)
     for (const kind of ['unschedule', 'resume'] as const) await operator.perform({ kind, queue });
+  for (const queue of queuePrefixes)
+    for (const group of groups) await operator.perform({ kind: 'resumeGroup', queue, group });
+  upgradeWorkers(world);
   let statuses = await settle(world);
   for (const { state, blockedBy, waitingFor } of statuses.values())
     operator.count(blockedBy ? `blocked by ${blockedBy.cause}` : `left ${waitingFor?.kind ?? state}`);
@@ -58,6 +61,13 @@ export async function runScenario(
   await checkNothingIsLeft(world);
   throwIfViolated(world);
   world.cluster.check();
+}
+
+/** A task with a group or a priority waits for a worker of this release, so the deployment must end. */
+function upgradeWorkers(world: World): void {
+  if (!world.model.tasks.values().some(({ hasBacklog }) => hasBacklog)) return;
+  for (const [slot, worker] of world.workers.entries())
+    if (worker.isPreviousRelease) world.deploy(slot, { ...worker, isPreviousRelease: false });
 }
 
 function throwIfViolated({ model }: World): void {
@@ -145,9 +155,10 @@ async function checkEndedTask(world: World, operator: Operator, task: ModelTask)
   }
 }
 
-/** No ordering key, place, journal or request may outlive the tasks. */
-async function checkNothingIsLeft({ kv, model }: World): Promise<void> {
+/** No ordering key, place, journal or request may outlive the tasks, and no key of a group its purge. */
+async function checkNothingIsLeft({ kv, model, queues }: World): Promise<void> {
+  for (const queue of Object.values(queues)) for (const group of groups) await queue.purge({ group });
   const keys = (await kv.range({ start: 'a/', end: 'b0', keysOnly: true }).all()).map(({ keyText }) => keyText);
-  const left = keys.filter((key) => /^.\/(q|at|kw|k|run|dead|j|cancel|cron)\//.test(key));
+  const left = keys.filter((key) => /^.\/(q|at|kw|k|run|dead|j|cancel|cron|gl)\/|^.\/g\/[gh]/.test(key));
   model.require(left.length === 0, `keys are left after all tasks have ended: ${JSON.stringify(left)}`);
 }

@@ -58,8 +58,20 @@ export interface Target {
   readonly index: number;
 }
 
+export const groups = ['g', 'h'] as const;
+export type Group = (typeof groups)[number];
+
 export type Action =
-  | { kind: 'start'; queue: QueuePrefix; program: Program; key: string | null; delayMs: number; copies: number }
+  | {
+      kind: 'start';
+      queue: QueuePrefix;
+      program: Program;
+      key: string | null;
+      delayMs: number;
+      copies: number;
+      placement: { group?: Group; priority?: number };
+    }
+  | { kind: 'pauseGroup' | 'resumeGroup' | 'limitGroup' | 'cancelGroup'; queue: QueuePrefix; group: Group }
   | { kind: 'cancel' | 'discard' | 'forceDiscard' | 'status'; target: Target }
   | { kind: 'retry'; target: Target; steps: 'keep' | 'repeat' }
   | { kind: 'reschedule'; target: Target; delayMs: number }
@@ -134,6 +146,13 @@ const start = fc.record({
   key,
   delayMs,
   copies: weighted([3, 1], [1, 3]),
+  placement: weighted(
+    [4, {}],
+    [2, { group: 'g' }],
+    [1, { group: 'g', priority: 2 }],
+    [1, { group: 'h' }],
+    [1, { priority: 1 }],
+  ),
 });
 
 const limit = fc.record({
@@ -163,6 +182,14 @@ const actionsByWeight: readonly (readonly [number, fc.Arbitrary<Action>])[] = [
   ],
   [4, fc.record({ kind: kind('resume', 'resume', 'pause', 'pause', 'retryDead', 'discardDead', 'unschedule'), queue })],
   [2, limit],
+  [
+    5,
+    fc.record({
+      kind: kind('pauseGroup', 'resumeGroup', 'limitGroup', 'cancelGroup', 'cancelGroup'),
+      queue,
+      group: weighted([4, 'g'], [1, 'h']),
+    }),
+  ],
   [1, fc.record({ kind: kind('schedule'), queue, program: program(1) })],
   [3, fc.record({ kind: kind('deploy'), slot, worker: workerPlan, isKilled: fc.boolean() })],
   [1, fc.record({ kind: kind('loseResponses'), slot, ms: weighted([1, 300], [1, 3_000]) })],

@@ -63,7 +63,13 @@ export class World implements AsyncDisposable {
     }
     const kit = (plan.isPreviousRelease ? this.#previousKit : undefined) ?? currentKit;
     this.model.hasPreviousRelease ||= kit !== currentKit;
-    const worker = { ...plan, name: `worker${++this.#deployments}`, queue: workerQueues[slot] ?? 'a/', isGone: false };
+    const worker = {
+      ...plan,
+      isPreviousRelease: kit !== currentKit,
+      name: `worker${++this.#deployments}`,
+      queue: workerQueues[slot] ?? 'a/',
+      isGone: false,
+    };
     const kv = this.cluster.client({ name: worker.name, timeoutMs: 1_000 });
     const queues = openQueues(kit, kv, plan.code);
     const handler = createHandler({ kv, worker, queues, model: this.model, outside: this.outside });
