@@ -467,6 +467,27 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await worker.close();
   });
 
+  test('shows the group and the priority of a task, and filters by group', async () => {
+    const markup = '<img src=x>';
+    const hooks = task(kv, 'hooks/', { input: z.string() });
+    await hooks.start('x', { id: 'hook-a', group: markup, priority: 7 });
+    await hooks.start('x', { id: 'hook-b', group: 'globex' });
+    await go('#/kit?kind=queue&prefix=hooks/&state=ready');
+    await shows('priority 7');
+    await page.getByLabel('Group').fill('globex');
+    await click('Filter');
+    await shows('ready 1');
+    await page.getByRole('link', { name: 'hook-a' }).waitFor({ state: 'detached' });
+    await screenshot('group');
+    await go('#/kit?kind=queue&prefix=hooks/&id=hook-a');
+    await page.getByRole('link', { name: markup }).click();
+    await page.getByRole('link', { name: 'hook-a' }).waitFor();
+    expect([await page.getByRole('link', { name: 'hook-b' }).count(), await page.locator('main img').count()]).toEqual([
+      0, 0,
+    ]);
+    await kv.delete({ prefix: 'hooks/' });
+  });
+
   test('shows trouble in the overview, lists a stuck task under one tab, and discards a task by force', async () => {
     const refunds = task(kv, 'refunds/', { input: z.string(), attempts: 1, backoffMs: 60_000 });
     const worker = refunds.work(async (_, { step }) => {

@@ -41,6 +41,8 @@ export interface Task {
   readonly traceparent?: string;
   readonly createdMs: number;
   readonly key?: string;
+  readonly group?: string;
+  readonly priority?: number;
   readonly dueMs?: number;
   readonly endedMs?: number;
   readonly waitingFor?: TaskWait;

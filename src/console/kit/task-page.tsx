@@ -10,6 +10,7 @@ import { encodeUtf8, formatKey, toPrintableLines, type ByteString } from '../tex
 import { formatTime, pluralize } from '../text/format.js';
 import { Badge, Card, PrintableName, Notice, PropertyList, LoadResultView, type Tone } from '../ui/parts.js';
 import { linkToTask, type KitError, type Step, type Task, type TaskState, type ValuePreview } from './model.js';
+import { GroupLink } from './groups.js';
 import { Messages, type TaskMessages } from './messages.js';
 import { BlockerDescription, Preview, WaitDescription } from './parts.js';
 import { TaskActions } from './task-actions.js';
@@ -72,7 +73,7 @@ export function TaskPage({ prefix, id }: { readonly prefix: ByteString; readonly
 }
 
 function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
-  const { id, state, attempts, key, dueMs, waitingFor, decision, code, traceparent } = task;
+  const { id, state, attempts, key, group, priority, dueMs, waitingFor, decision, code, traceparent } = task;
   return (
     <Card
       title={`Task ${formatKey(encodeUtf8(id))}`}
@@ -88,6 +89,8 @@ function Summary({ prefix, task }: { readonly prefix: ByteString; readonly task:
         properties={{
           Attempts: attempts,
           'Ordering key': key === undefined ? 'None' : <PrintableName text={key} />,
+          ...(group !== undefined && { Group: <GroupLink prefix={prefix} group={group} state={state} /> }),
+          ...(priority !== undefined && { Priority: priority }),
           'Next attempt': dueMs === undefined || waitingFor ? '–' : formatTime(dueMs),
           'Saga decision': decision ?? '–',
           'Handler version': code ?? '–',

@@ -11,6 +11,7 @@ import { formatCount, formatTime, pluralize } from '../text/format.js';
 import { confirmAction, showToast } from '../ui/action.js';
 import { Badge, Card, Form, Notice, PrintableName, LoadResultView, Table, Tabs, WriteButton } from '../ui/parts.js';
 import { EmptyList } from './empty-list.js';
+import { GroupFilter, GroupLink } from './groups.js';
 import { linkToTask, taskTabs, type Task, type TaskTab } from './model.js';
 import { BlockerDescription, CursorPager, WaitDescription } from './parts.js';
 import { listStepOptions, TaskActions } from './task-actions.js';
@@ -33,10 +34,12 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   const { parameters } = route.value;
   const state = taskTabs.find((one) => one === parameters['state']) ?? 'dead';
   const { after } = parameters;
+  // Blocked tasks are not indexed by group.
+  const group = state === 'blocked' ? undefined : parameters['group'];
   const list = useLoad(
-    (stop) => getJson<TaskList>('/v1/kit/tasks', { prefix, state, after, limit: pageSize }, stop),
-    [state, after],
-    { pollIntervalMs: 2_000 },
+    (stop) => getJson<TaskList>('/v1/kit/tasks', { prefix, state, group, after, limit: pageSize }, stop),
+    [state, group, after],
+    { pollIntervalMs: group === undefined ? 2_000 : 10_000 },
   );
   const { counts = {}, stuck, overdue = [], next, isPaused } = list.data ?? {};
   const describe = (one: TaskTab): string => {
@@ -59,6 +62,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
         <input class="grow" type="search" name="id" aria-label="Task id" placeholder="Task id" required />
         <button>Find</button>
       </Form>
+      {state !== 'blocked' && <GroupFilter group={group} />}
       {overdue.map(({ id, sinceMs }) => (
         <Notice tone="warn">
           The handler of{' '}
@@ -75,7 +79,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
         onChange={(chosen) => setParameters({ state: chosen, after: undefined })}
         formatOption={describe}
       />
-      {state === 'dead' && Boolean(counts['dead']) && <BulkRetry prefix={prefix} />}
+      {state === 'dead' && group === undefined && Boolean(counts['dead']) && <BulkRetry prefix={prefix} />}
       <LoadResultView result={list}>
         {({ tasks }) =>
           tasks.length === 0 ? (
@@ -101,7 +105,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
 }
 
 function TaskRow({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
-  const { id, state, attempts, createdMs, waitingFor, error, blockedBy, isCancelling } = task;
+  const { id, state, attempts, createdMs, waitingFor, error, blockedBy, isCancelling, group, priority } = task;
   const ownDetails = waitingFor ? (
     <WaitDescription wait={waitingFor} />
   ) : (
@@ -113,6 +117,12 @@ function TaskRow({ prefix, task }: { readonly prefix: ByteString; readonly task:
         <a href={linkToTask(prefix, encodeUtf8(id), state)}>
           <PrintableName text={id} />
         </a>
+        {group !== undefined && (
+          <div class="muted">
+            in <GroupLink prefix={prefix} group={group} state={state} />
+          </div>
+        )}
+        {priority !== undefined && <div class="muted">priority {priority}</div>}
       </td>
       <td>{attempts}</td>
       <td class="nowrap">{formatTime(createdMs)}</td>
