@@ -3,17 +3,17 @@
 
 import { storeLimits } from '../engine/limits.js';
 
-/** A TTL that `checkKeyTtl` accepts although it is above the limit. */
-export class CopiedTtl {
-  readonly ttlMs: number;
-
-  constructor(ttlMs: number) {
-    this.ttlMs = ttlMs;
-  }
-}
+const ttlMsByToken = new WeakMap<object, number>();
 
 /** Returns what to pass as the option `ttlMs`, and for nothing else: the result need not be a number. */
 export function allowLongTtl(ttlMs: number): number {
   if (ttlMs <= storeLimits.keyTtlMsMax) return ttlMs;
-  return new CopiedTtl(Math.min(Math.ceil(ttlMs), storeLimits.longLeaseTtlMsMax)) as unknown as number;
+  const token = {};
+  ttlMsByToken.set(token, Math.min(Math.ceil(ttlMs), storeLimits.longLeaseTtlMsMax));
+  return token as number;
+}
+
+/** The TTL above the limit that a result of `allowLongTtl` stands for, or `undefined` for any other value. */
+export function findLongTtl(value: unknown): number | undefined {
+  return typeof value === 'object' && value !== null ? ttlMsByToken.get(value) : undefined;
 }
