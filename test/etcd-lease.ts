@@ -6,7 +6,6 @@ import type { Kvorum } from '../src/client/index.js';
 
 export async function grantEtcdLease(kv: Kvorum, ttlMs: number): Promise<number> {
   const marker = 1_234;
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with `this` below
   const submit = ClientEngine.prototype.submitCancellable;
   using _spy = vi.spyOn(ClientEngine.prototype, 'submitCancellable').mockImplementation(function (
     this: ClientEngine,
