@@ -151,26 +151,24 @@ describe('a partner that stays down', () => {
     await search(payment(retrying(Infinity, () => 1_000)), down);
   });
 
-  test('does not outlast the attempts of a task, not even with a second fault', async () => {
-    await search(
-      async (world) => {
-        let chargeCount = 0;
-        const bank = world.partner('bank', { charges: { create: () => void chargeCount++ } });
-        const call = world.service(
-          'shop',
-          (kv) => {
-            const charges = task(kv, 'charges/', { input: z.null() });
-            charges.work(() => bank.charges.create()).on('error', () => undefined);
-            return charges;
-          },
-          { instances: 1 },
-        );
-        await call((charges) => charges.start(null));
-        await world.settle();
-        expect(chargeCount).toBe(1);
-      },
-      { ...only('partnerError'), thorough: true },
-    );
+  test('does not outlast the attempts of a task, and is combined with no fault that would take the last', async () => {
+    const scenario: Scenario = async (world) => {
+      const bank = world.partner('bank', { charge: () => undefined, confirm: () => undefined });
+      const start = (kv: Kvorum) => {
+        const charges = task(kv, 'charges/', { input: z.null() });
+        const worker = charges.work(async (_input, { tx }) => {
+          await bank.charge();
+          await bank.confirm();
+          tx.put('paid', '');
+        });
+        worker.on('error', () => undefined);
+        return charges;
+      };
+      await world.service('shop', start, { instances: 1 })((charges) => charges.start(null));
+      await world.settle();
+      expect(await world.kv.get('paid')).toBeDefined();
+    };
+    await search(scenario, { ...only('partnerError'), thorough: true });
   });
 });
 

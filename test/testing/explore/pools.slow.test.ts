@@ -79,7 +79,7 @@ test('the write that should overtake a frozen one is not frozen too', async () =
 
 test('a call that begins while another is delayed gets no fault', async () => {
   const scenario: Scenario = async (world) => {
-    const call = world.service('zoo', (kv) => kv);
+    const call = world.service('zoo', (kv) => kv, { instances: 3 });
     await Promise.all([
       call((kv) => kv.put('gate', 'open')),
       world.kv.clock.sleep(500).then(() => call((kv) => kv.batch([{ put: 'gate', value: 'closed' }]))),
