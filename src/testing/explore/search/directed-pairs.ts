@@ -37,7 +37,9 @@ export function listDirectedPairs(aftermath: Aftermath, targets: readonly Target
   if (fault.kind !== 'freeze') return pairs;
 
   // The same at the start of a takeover, when the work is still undone.
-  for (const target of findSuccessions(hit, later, targets)) add(target, 'freeze', `${target.kind.id} succeeds`);
+  const isEarly = hit.recorded.attempt === undefined && hit.recorded.nth === 1 && fault.variant === undefined;
+  for (const target of findSuccessions(hit, later, targets))
+    add(target, 'freeze', `${target.kind.id} succeeds ${isEarly}`);
 
   // An instance that wakes up may act on old data, notice its lost lock, and repair the damage. It dies before that.
   const afterWaking = later.find((target) => isByHitInstance(target) && target.recorded.role === 'write');

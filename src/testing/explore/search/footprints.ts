@@ -39,10 +39,7 @@ export class Footprints {
 
   find(target: Target, form: FaultForm): Footprint {
     const { recorded } = target;
-    // Any earlier fault could move the watch to another instance, as by a change of leader.
-    const needsWholeRun =
-      form.kind === 'compaction' && (target.isOwnKeyWatchedBySender || target.isOwnKeyWatchedByOthers);
-    const position = needsWholeRun ? -1 : (this.positionByRequest.get(recorded) ?? 0);
+    const position = dependsOnLeader(target, form) ? -1 : (this.positionByRequest.get(recorded) ?? 0);
     const isInCall = recorded.attempt !== undefined;
     const work = isInCall ? placeOf(recorded) : `the background of ${recorded.service}`;
     return {
@@ -87,6 +84,23 @@ export class Footprints {
     const ends = [recorded, this.requests[last]].map((some) => this.endByCall.get(some?.attempt?.call.id ?? '') ?? 0);
     return Math.max(position, last, ...ends);
   }
+}
+
+/**
+ * Whether no fault may precede it, because that could change which instance leads. A compaction must hit the one that
+ * watches, and the first freeze of background work shows how a successor takes over.
+ */
+function dependsOnLeader(target: Target, { kind, variant }: FaultForm): boolean {
+  const { role, attempt, nth } = target.recorded;
+  if (kind === 'compaction') return target.isOwnKeyWatchedBySender || target.isOwnKeyWatchedByOthers;
+  return (
+    kind === 'freeze' &&
+    variant === undefined &&
+    target.hasOwnKey &&
+    role === 'write' &&
+    attempt === undefined &&
+    nth === 1
+  );
 }
 
 /** The keys of a request, or the partner that it calls. */
