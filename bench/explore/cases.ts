@@ -51,6 +51,7 @@ const bugsWithoutFault: ReadonlySet<string> = new Set([
   'webhook-out-of-order',
   'coupon-over-limit',
   'credits-overspent',
+  'job-before-commit',
 ]);
 
 /** Leaves out the kinds of fault that a bug does not need, which makes its search several times shorter. */

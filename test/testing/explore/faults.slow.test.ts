@@ -253,7 +253,7 @@ describe('several faults', () => {
       await world.settle();
       expect(await world.kv.get('sent')).toBeDefined();
     };
-    const { tried } = await search(scenario, { ...only('crashAfter'), runs: 4 });
+    const { tried } = await search(scenario, { ...only('crashAfter'), runs: 6 });
     expect(tried.filter(({ isRecovery }) => isRecovery)).toMatchObject([{ faults: ['crashAfter'] }]);
   });
 });

@@ -82,7 +82,9 @@ test('a call that begins while another is delayed gets no fault', async () => {
     const call = world.service('zoo', (kv) => kv, { instances: 3 });
     await Promise.all([
       call((kv) => kv.put('gate', 'open')),
-      world.kv.clock.sleep(500).then(() => call((kv) => kv.batch([{ put: 'gate', value: 'closed' }]))),
+      world.kv.clock
+        .sleep(500)
+        .then(() => call((kv) => kv.batch([{ delete: 'sign' }, { put: 'gate', value: 'closed' }]))),
     ]);
     expect(await text(world.kv, 'gate')).toBe('closed');
   };
