@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import type { AccessChange } from '../../src/kv/access/model.js';
-import { checkLockout } from '../../src/server/access/lockout.js';
+import { checkLockout } from '../../src/server/api/lockout.js';
 import { followerOf } from '../gateway/backends.js';
 import { EtcdNode, statusOf } from '../gateway/etcd/harness.js';
 import { HttpCaller } from '../gateway/http/caller.js';

@@ -173,11 +173,11 @@ const rows: readonly Row[] = [
   [
     'an expired token counts as a way to sign in',
     'lockout',
-    'server/access/lockout.ts',
+    'server/api/lockout.ts',
     ' && !isExpired(change.token, wallMs)',
     '',
   ],
-  ['a sender with a token may lock everyone out', 'lockout', 'server/access/lockout.ts', '!usesStoredToken && ', ''],
+  ['a sender with a token may lock everyone out', 'lockout', 'server/api/lockout.ts', '!usesStoredToken && ', ''],
   [
     'a removed password is not checked again',
     'lockoutRace',

@@ -7,7 +7,7 @@ import type { ClientCommand, CommandResult } from '../../kv/commands.js';
 import type { LogIndex, Term } from '../../raft/types.js';
 import type { NodeHealth, NodePlacement } from '../../wire/clients/status.js';
 import { entryLimits } from '../../wire/limits.js';
-import { checkLockout } from '../access/lockout.js';
+import { checkLockout } from './lockout.js';
 import type { ReplicaHandle } from '../replica/services.js';
 import { isStorageFailure, type Caller } from './caller.js';
 import { EarlyRenewals } from './early-renewals.js';

@@ -5,7 +5,7 @@
 import { KvorumError } from '../../base/errors.js';
 import { isExpired, principalToUserName, rootRole, type AccessChange, type AccessView } from '../../kv/access/model.js';
 import type { ChangeAccessOperation } from '../../kv/commands.js';
-import type { Principal } from '../api/caller.js';
+import type { Principal } from './caller.js';
 
 const lockoutMessage =
   'the change would leave no root user with a password or an unexpired token; nothing was changed. Give a root user one first, or send the change as a root user with a certificate or a JWT. The client and the HTTP API also take the option force';
