@@ -94,6 +94,8 @@ describe('operations', () => {
       'shortCompares',
       'ttlLeaseRights',
       'sharedTtlLeases',
+      'longTtl',
+      'boundedIncrement',
     ];
     const kinds = [...Object.keys(operationRules), ...Object.keys(leaderCommandRules), ...laterParts];
     expect(Object.keys(commandLevels).sort()).toEqual(kinds.sort());

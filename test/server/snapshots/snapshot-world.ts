@@ -98,10 +98,11 @@ export class Machine {
     const times = { clusterTimeMs: nowMs, wallTimeMs: nowMs };
     const entry = { index, term: 3, times, commands, ...(index === 1 && { formatLevel: this.world.formatLevel }) };
     this.respondsImmediately = true;
-    for (let step = this.stateMachine.applyEntry(entry); step.kind === 'needs';) {
-      const { range } = step;
-      this.store.fetchRange(range, (_error, records) => this.stateMachine.provideRecords(range, records));
-      step = this.stateMachine.applyEntry(entry);
+    for (;;) {
+      const step = this.stateMachine.applyEntry(entry);
+      if (step.kind === 'done') break;
+      if (step.kind === 'needs')
+        this.store.fetchRange(step.range, (_error, records) => this.stateMachine.provideRecords(step.range, records));
     }
     this.makeDurable();
     this.respondsImmediately = false;
