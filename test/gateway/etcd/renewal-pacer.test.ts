@@ -38,6 +38,12 @@ test.each([
   ['a late one does not wait', 15_000, [6_000, 5_500], [0, 0, 100]],
   ['a client that is off the ticks of the timer does not wait', 15_000, [5_100, 5_250], [0, 0, 0]],
   ['a client that was once early never waits', 15_000, [4_500, 5_500, 5_500], [0, 0, 0, 0]],
+  [
+    'a timer waits again after each pause',
+    15_000,
+    [5_300, 5_200, 5_500, 5_300, 5_200, 5_500],
+    [0, 0, 0, 100, 0, 0, 100],
+  ],
 ])('the keep-alive of %s', (_name, ttlMs, intervalsMs, waitsMs) => {
   expect(new Node().waitsAt(ttlMs, intervalsMs)).toEqual(waitsMs);
 });
@@ -87,3 +93,17 @@ test('a loop over many connections is delayed by about one wait in each round, h
   expect(longestMs).toBeGreaterThanOrEqual(100);
   expect(longestMs).toBeLessThanOrEqual(160);
 });
+
+test.each([6_000, 30_000, 300_000])(
+  'the waits of a loop that a timer starts do not grow, with a TTL of %i ms',
+  (ttlMs) => {
+    const node = new Node();
+    const streams = Array.from({ length: 120 }, () => new PacedStream(undefined));
+    const roundWaitsMs = Array.from({ length: 100 }, (_, round) => {
+      node.nowMs = 1_030 + (round * ttlMs) / 3;
+      return streams.reduce((sum, stream) => sum + node.renew(stream, ttlMs), 0);
+    });
+    expect(Math.max(...roundWaitsMs)).toBeGreaterThan(0);
+    expect(Math.max(...roundWaitsMs)).toBeLessThanOrEqual(600);
+  },
+);

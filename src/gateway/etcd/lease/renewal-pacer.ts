@@ -6,6 +6,8 @@
 // - Its stream has renewed the lease before, and never sooner than that timer would.
 // - It comes at the timer's next check. A wait moves the rest of a loop off these checks, so the rest does not wait,
 //   whatever its TTLs and connections are.
+// - It has not been off these checks three times since it last waited. If a timer starts the loop, the next renewal is
+//   punctual again in the next round, so each round would add a wait. The rest of the loop is off in each such round.
 // - Its connection has had no response for a while, and other keep-alives are frequent enough to join it.
 
 import type { Clock, Millis } from '../../../base/env.js';
@@ -15,6 +17,8 @@ const clientTickMs = 500;
 /** The client sleeps anew for each tick, so its checks drift. */
 const driftMsMin = 20;
 const driftFraction = 0.003;
+/** A pause of the client or the node puts two intervals off the checks: a long one and a short one. */
+const offTickCountMax = 2;
 /** Waits end at multiples of their length in wall-clock time, so that all nodes send their batches together. */
 const waitsMs = [100, 50, 25];
 const waitFractionOfTimeLeftMax = 0.02;
@@ -32,6 +36,8 @@ interface LastRenewal {
   ttlMs: Millis;
   expiresAtMs: Millis;
   wasEverEarly: boolean;
+  /** The intervals since the last wait that were off the client's checks. */
+  offTickCount: number;
 }
 
 /** What the pacer knows about one stream. */
@@ -61,7 +67,7 @@ export class RenewalPacer {
     const last = renewalsByLease.get(id);
     if (last === undefined) {
       if (renewalsByLease.size === leasesPerStreamMax) renewalsByLease.clear();
-      renewalsByLease.set(id, { arrivedAtMs: nowMs, ttlMs: 0, expiresAtMs: 0, wasEverEarly: false });
+      renewalsByLease.set(id, { arrivedAtMs: nowMs, ttlMs: 0, expiresAtMs: 0, wasEverEarly: false, offTickCount: 0 });
       return 0;
     }
     const isPunctual = recordInterval(last, nowMs);
@@ -70,7 +76,9 @@ export class RenewalPacer {
     if (!isPunctual || !isFrequent || quietMs < connectionQuietMsMin) return 0;
     if (leftMs < timeLeftFractionMin * last.ttlMs) return 0;
     const waitMs = waitsMs.find((ms) => ms <= waitFractionOfTimeLeftMax * leftMs);
-    return waitMs === undefined ? 0 : waitMs - (Math.floor(this.clock.wallMs()) % waitMs);
+    if (waitMs === undefined) return 0;
+    last.offTickCount = 0;
+    return waitMs - (Math.floor(this.clock.wallMs()) % waitMs);
   }
 
   onRenewed({ connection, renewalsByLease }: PacedStream, id: LeaseId, remainingMs: Millis): void {
@@ -97,5 +105,7 @@ function recordInterval(last: LastRenewal, nowMs: Millis): boolean {
   last.arrivedAtMs = nowMs;
   last.wasEverEarly ||= last.ttlMs === 0 || intervalMs < dueMs - driftMs;
   const offTickMs = Math.abs(intervalMs - clientTickMs * Math.round(intervalMs / clientTickMs));
-  return !last.wasEverEarly && offTickMs <= driftMs && intervalMs <= dueMs + clientTickMs + driftMs;
+  if (offTickMs > driftMs) last.offTickCount++;
+  if (last.wasEverEarly || last.offTickCount > offTickCountMax) return false;
+  return offTickMs <= driftMs && intervalMs <= dueMs + clientTickMs + driftMs;
 }
