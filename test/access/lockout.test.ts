@@ -61,6 +61,21 @@ test('two changes that each leave a credential cannot both pass', async () => {
   expect(await Promise.all(changes.map(codeOf))).toEqual(['OK', 'INVALID_ARGUMENT']);
 });
 
+test('a token that the same change creates and revokes does not count', async () => {
+  const { cluster, id } = await lastTokenWorld();
+  const table = nodeOf(cluster, 'n1').stateMachine?.access ?? expect.unreachable();
+  const token = { ...(table.tokens.get(id) ?? expect.unreachable()), id: '0'.repeat(16) };
+  const sender = { name: 'kvorum://*/user/admin', tokenId: id };
+  const check = (...changes: AccessChange[]) =>
+    checkLockout(table, { kind: 'changeAccess', changes }, sender, Number.MAX_SAFE_INTEGER)?.code;
+  const rotation: AccessChange[] = [
+    { kind: 'createToken', token },
+    { kind: 'revokeToken', id },
+  ];
+  expect(check(...rotation)).toBeUndefined();
+  expect(check(...rotation, { kind: 'revokeToken', id: token.id })).toBe('INVALID_ARGUMENT');
+});
+
 test('a sender with a certificate or a JWT needs no other credential while it stays root', async () => {
   const { cluster, id } = await lastTokenWorld();
   const table = nodeOf(cluster, 'n1').stateMachine?.access ?? expect.unreachable();

@@ -44,6 +44,7 @@ function forecast({ state, users, tokens }: AccessView, changes: readonly Access
   const roots = new Set<string>();
   /** By user: the ids of its tokens, and `password`. */
   const credentials = new Map<string, Set<string>>();
+  const usersByToken = new Map<string, string>();
   const credentialsOf = (user: string): Set<string> => credentials.getOrInsertComputed(user, () => new Set());
   const apply = (change: AccessChange): void => {
     if (change.kind === 'enable' || change.kind === 'disable') isEnabled = change.kind === 'enable';
@@ -51,7 +52,8 @@ function forecast({ state, users, tokens }: AccessView, changes: readonly Access
     if (change.kind === 'setPassword') credentialsOf(change.name)[change.passwordHash ? 'add' : 'delete']('password');
     if (change.kind === 'createToken' && !change.token.isLogin && !isExpired(change.token, wallMs))
       credentialsOf(change.token.user).add(change.token.id);
-    if (change.kind === 'revokeToken') credentials.get(tokens.get(change.id)?.user ?? '')?.delete(change.id);
+    if (change.kind === 'createToken') usersByToken.set(change.token.id, change.token.user);
+    if (change.kind === 'revokeToken') credentials.get(usersByToken.get(change.id) ?? '')?.delete(change.id);
     if (change.kind !== 'removeUser') return;
     roots.delete(change.name);
     credentials.delete(change.name);
