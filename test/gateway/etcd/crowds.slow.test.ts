@@ -87,49 +87,6 @@ test.each(['native', 'HTTP', 'etcd'] as const)(
   },
 );
 
-/** Clients renew as etcd's own does, each on its connection. Resolves to the log entries of each round. */
-async function runFleet(size: number, roundCount: number): Promise<number[]> {
-  const leases = await Promise.all(Array.from({ length: size }, () => node.call('Lease.LeaseGrant', { TTL: 5 })));
-  const streams = leases.map(() => node.open('Lease.LeaseKeepAlive', { connection: {} }));
-  const entryCounts: number[] = [];
-  while (entryCounts.length < roundCount) {
-    const before = node.backend.status().status.commitIndex;
-    for (const [at, stream] of streams.entries()) {
-      stream.send({ ID: leases[at]?.ID });
-      await cluster.advance(2_000 / size);
-    }
-    entryCounts.push(node.backend.status().status.commitIndex - before);
-  }
-  for (const stream of streams) expect((await stream.take(roundCount)).at(-1)?.TTL).toBe(5);
-  return entryCounts;
-}
-
-test('the punctual keep-alives of a fleet share log entries', async () => {
-  const [first, second] = await runFleet(200, 2);
-  expect(first).toBeGreaterThan(120);
-  expect(second).toBeLessThan(50);
-});
-
-test('a loop over many connections with graded TTLs keeps a short lease beside a fleet', async () => {
-  const fleet = runFleet(25, 6);
-  const ttls = [3, ...Array.from({ length: 60 }, (_, at) => 6 + Math.floor(at / 6))];
-  const leases = await Promise.all(ttls.map((TTL) => node.call('Lease.LeaseGrant', { TTL })));
-  const streams = leases.map(() => node.open('Lease.LeaseKeepAlive', { connection: {} }));
-  let pauseMs: number | undefined;
-  for (let round = 1; round <= 5; round++) {
-    const startMs = cluster.now;
-    for (const [at, stream] of streams.entries()) {
-      stream.send({ ID: leases[at]?.ID });
-      while (stream.responses.length < round) await cluster.advance(1);
-    }
-    // Without waits, the rounds have the period of a timer, and the first lease has half a second to spare.
-    pauseMs ??= 2_500 - (cluster.now - startMs);
-    await cluster.advance(pauseMs);
-  }
-  expect(streams.map(({ responses }) => responses.at(-1)?.TTL)).toEqual(ttls);
-  await fleet;
-});
-
 test('listings that share a scan share their response only if it is the same', async () => {
   await Promise.all(Array.from({ length: 200 }, (_, at) => node.put(`services/${100 + at}`, 'address')));
   const all = { key: 'services/', range_end: 'services0' };

@@ -1,9 +1,7 @@
-// Serves LeaseKeepAlive. The keep-alives that a principal sends in one event-loop tick, or while punctual ones wait
-// (renewal-pacer.ts), become one command. A response has TTL 0 only if the lease does not exist, because clients then
-// give up their locks and leadership (patroni#3595); any other failure ends the stream, and the client opens a new one.
+// Serves LeaseKeepAlive. The keep-alives that a principal sends in one event-loop tick, on any streams, become
+// one command. A response has TTL 0 only if the lease does not exist, because clients then give up their locks
+// and leadership (patroni#3595); any other failure ends the stream, and the client opens a new one.
 
-import type { Millis, TimerHandle } from '../../../base/env.js';
-import { ScheduledCall } from '../../../base/scheduled-call.js';
 import { kvLimits, type LeaseId, type Revision } from '../../../kv/commands.js';
 import type { Renewal } from '../../../wire/clients/responses.js';
 import type { Principal } from '../../backend.js';
@@ -15,7 +13,6 @@ import type { ReceivedRequests } from '../request-queue.js';
 import type { EtcdCall, ResponseStream } from '../service.js';
 import { isLeaseId } from './ids.js';
 import { LeaderLossMonitor } from './leader-loss.js';
-import { PacedStream, RenewalPacer } from './renewal-pacer.js';
 
 type Response = MethodResponse<'Lease.LeaseKeepAlive'>;
 
@@ -38,18 +35,11 @@ export class KeepAliveBatcher {
   /** The batch that each principal is still filling. */
   private readonly batchesByPrincipal = new Map<string, RenewalBatch>();
   private readonly leaderLoss: LeaderLossMonitor;
-  private readonly pacer: RenewalPacer;
-  /** For each batch that has not been sent, the function that sends it. */
-  private readonly sendFunctions: (() => void)[] = [];
-  private readonly sendCall = new ScheduledCall(() => this.sendBatches());
-  /** Set while all unsent keep-alives may wait. */
-  private wait: { readonly endMs: Millis; readonly timer: TimerHandle } | undefined;
   private pendingRequestCount = 0;
 
   constructor(context: EtcdContext) {
     this.context = context;
     this.leaderLoss = new LeaderLossMonitor(context);
-    this.pacer = new RenewalPacer(context.backend.env.clock);
   }
 
   /** Responds in the order of the requests, and resolves after the response to the last one. */
@@ -68,11 +58,10 @@ export class KeepAliveBatcher {
       // After "no leader", etcd's Go client would stop renewing the leases whose context requires a leader.
       const ignoreLoss = call.requiresLeader ? this.leaderLoss.onLoss(() => reject(etcdErrors.timedOut)) : undefined;
       const read = async (): Promise<void> => {
-        const stream = new PacedStream(call.connection);
         let pending = 0;
         for await (const { ID } of requests) {
           pending++;
-          responded = Promise.all([this.keepAlive(ID, call, stream), responded]).then(([response]) => {
+          responded = Promise.all([this.keepAlive(ID, call), responded]).then(([response]) => {
             pending--;
             out.send(response);
           });
@@ -87,7 +76,7 @@ export class KeepAliveBatcher {
     });
   }
 
-  private async keepAlive(ID: bigint, call: EtcdCall, stream: PacedStream): Promise<Response> {
+  private async keepAlive(ID: bigint, call: EtcdCall): Promise<Response> {
     const { context } = this;
     if (!isLeaseId(ID)) return { header: context.buildHeader(), ID };
     const principal = { ...call.principal, connection: call.connection };
@@ -95,7 +84,6 @@ export class KeepAliveBatcher {
       const { indexByLeaseId, result } = this.getOrCreateBatch(principal);
       const position = indexByLeaseId.get(Number(ID)) ?? indexByLeaseId.size;
       indexByLeaseId.set(Number(ID), position);
-      this.scheduleSend(this.pacer.onKeepAlive(stream, Number(ID)));
       this.pendingRequestCount++;
       const { revision, leases } = await result.finally(() => this.pendingRequestCount--);
       const renewal = leases?.[position];
@@ -104,7 +92,6 @@ export class KeepAliveBatcher {
       if (renewal.state === 'missing') return { header: context.buildHeader(revision), ID };
       // The node has seen only the address of the batch's first keep-alive.
       context.backend.recordRenewal(Number(ID), principal);
-      this.pacer.onRenewed(stream, Number(ID), renewal.remainingMs);
       // Clients count the TTL from when the response arrives, so report the time that remains. If none
       // remains, renew again.
       if (renewal.remainingMs > 0)
@@ -113,31 +100,15 @@ export class KeepAliveBatcher {
     throw etcdErrors.cancelled;
   }
 
-  /** The keep-alive whose wait ends first takes all others along. */
-  private scheduleSend(waitMs: Millis): void {
-    const { timers } = this.context.backend.env;
-    if (waitMs === 0) return this.sendCall.defer(timers);
-    const endMs = this.context.nowMs() + waitMs;
-    if (this.wait !== undefined && this.wait.endMs <= endMs) return;
-    if (this.wait !== undefined) timers.clear(this.wait.timer);
-    this.wait = { endMs, timer: timers.set(waitMs, () => this.sendBatches()) };
-  }
-
-  private sendBatches(): void {
-    if (this.wait !== undefined) this.context.backend.env.timers.clear(this.wait.timer);
-    this.wait = undefined;
-    this.batchesByPrincipal.clear();
-    for (const send of this.sendFunctions.splice(0)) send();
-  }
-
   private getOrCreateBatch(principal: Principal): RenewalBatch {
     const name = principalKey(principal);
     const open = this.batchesByPrincipal.get(name);
     if (open !== undefined && open.indexByLeaseId.size < kvLimits.keptLeasesMax) return open;
     const { backend } = this.context;
     const indexByLeaseId = new Map<LeaseId, number>();
-    const result = new Promise<void>((resolve) => this.sendFunctions.push(resolve))
+    const result = new Promise<void>((resolve) => backend.env.timers.defer(resolve))
       .then(() => {
+        if (this.batchesByPrincipal.get(name)?.indexByLeaseId === indexByLeaseId) this.batchesByPrincipal.delete(name);
         const operation = { kind: 'keepLeases', leaseIds: [...indexByLeaseId.keys()] } as const;
         return backend.execute({ kind: 'write', operation }, { principal, timeoutMs: backendTimeoutMs });
       })
