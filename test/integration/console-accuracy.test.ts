@@ -222,6 +222,14 @@ describeWithProgram('chromium', 'the web console', (path) => {
     }
   });
 
+  test('leaves the keys of a task queue to the command line', async () => {
+    const { revision } = await kv.put('jobs', '');
+    await task(kv, 'jobs/', { input: z.string() }).start('');
+    await go(`#/history?prefix=jobs/&revision=${revision}`);
+    await shows(`kvorum revert --prefix jobs/ --from ${revision} --include-kit`);
+    expect(await page.getByRole('button', { name: /^Restore/ }).count()).toBe(0);
+  });
+
   test('says before a discard which undo it leaves out', async () => {
     const refunds = task(kv, 'refunds/', { input: z.string(), attempts: 1, backoffMs: 60_000 });
     await using worker = refunds.work(async (_, { step }) => {

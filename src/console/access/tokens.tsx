@@ -111,7 +111,6 @@ function NewTokenForm(): VNode {
       </Form>
       {secret && (
         <div ref={secretElement}>
-          {' '}
           <Notice tone="good">
             <span>
               Copy the token now. It cannot be shown again: <code class="secret">{secret}</code>

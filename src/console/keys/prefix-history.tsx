@@ -142,7 +142,7 @@ function ChangesSinceRevision({ span, revision }: { readonly span: Span; readonl
       {(data) => (
         <Card title={describeCount(data, revision)} toolbar={toolbar(data)}>
           <RevertAdvice comparison={data} span={span} revision={revision} />
-          <Differences differences={data.differences} revision={revision} />
+          <Differences comparison={data} revision={revision} />
         </Card>
       )}
     </LoadResultView>
@@ -173,19 +173,16 @@ function RevertAdvice(props: {
             Only the keys up to <code>{formatKey(comparison.lastComparedKey)}</code> were compared.{' '}
           </>
         )}
-        Use a longer prefix, or run <code>{revertCommand(prefix, revision)}</code>, which first shows its plan.
+        Use a longer prefix, or run{' '}
+        <code>{revertCommand(prefix, revision) + (comparison.kitItems.length > 0 ? ' --include-kit' : '')}</code>, which
+        first shows its plan.
       </span>
     </Notice>
   );
 }
 
-function Differences({
-  differences,
-  revision,
-}: {
-  readonly differences: readonly Difference[];
-  readonly revision: number;
-}): VNode {
+function Differences({ comparison, revision }: { readonly comparison: Comparison; readonly revision: number }): VNode {
+  const { differences, kitItems } = comparison;
   const restore = (one: Difference): void => reportFailure('Cannot read the TTL', confirmRestore([one], revision));
   return (
     <>
@@ -198,7 +195,9 @@ function Differences({
             <Badge tone={!one.pastEntry ? 'good' : !one.currentEntry ? 'bad' : 'warn'}>
               {!one.pastEntry ? 'created' : !one.currentEntry ? 'deleted' : 'changed'}
             </Badge>
-            <WriteButton onClick={() => restore(one)}>Restore</WriteButton>
+            {!kitItems.some(({ prefix }) => one.key.startsWith(prefix)) && (
+              <WriteButton onClick={() => restore(one)}>Restore</WriteButton>
+            )}
           </div>
           {one.pastEntry?.value === one.currentEntry?.value ? (
             <p class="muted">It has {one.pastEntry?.leaseId ? 'lost its' : 'got a'} TTL or lease.</p>
@@ -228,7 +227,6 @@ async function confirmRestore(selected: readonly Difference[], revision: number)
     title: `Restore to revision ${formatCount(revision)}`,
     details: (
       <>
-        {' '}
         <p>
           This writes {pluralize(differences.length - deleted, 'key')} and deletes {formatCount(deleted)} in one
           transaction, unless one of them changes first.

@@ -1,14 +1,14 @@
 // An empty list of the kit. The API returns the same for a misspelled prefix, so this checks that the item exists.
 
 import type { ComponentChildren, VNode } from 'preact';
-import { getJson } from '../data/api.js';
+import { findKitItems, type KitKind } from '../data/kit-items.js';
 import { useLoad } from '../data/load.js';
-import { encodeUtf8, formatKey, type ByteString } from '../text/bytes.js';
+import { formatKey, type ByteString } from '../text/bytes.js';
 import { prefixToSpan } from '../text/spans.js';
 import { EmptyState, LoadResultView } from '../ui/parts.js';
 
 interface EmptyListProps {
-  readonly kind: 'log' | 'queue' | 'service';
+  readonly kind: KitKind;
   readonly prefix: ByteString;
   readonly title: string;
   readonly children: ComponentChildren;
@@ -16,12 +16,8 @@ interface EmptyListProps {
 
 export function EmptyList({ kind, prefix, title, children }: EmptyListProps): VNode {
   const read = async (stop: AbortSignal): Promise<boolean> => {
-    const found = await getJson<{ items: { kind: string; prefix: string }[] }>(
-      '/v1/kit',
-      { ...prefixToSpan(prefix) },
-      stop,
-    );
-    return found.items.some((item) => item.kind === kind && encodeUtf8(item.prefix) === prefix);
+    const { items } = await findKitItems([prefixToSpan(prefix)], stop);
+    return items.some((item) => item.kind === kind && item.prefix === prefix);
   };
   const exists = useLoad(read, [kind, prefix], { pollIntervalMs: 5_000 });
   return (

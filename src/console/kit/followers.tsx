@@ -112,7 +112,6 @@ function BlockingEventNotice({
       title: 'Skip event',
       details: (
         <>
-          {' '}
           <p>
             <PrintableName text={name} /> will never handle the event <PrintableName text={id} /> of the type{' '}
             <PrintableName text={type} />.

@@ -2,11 +2,11 @@
 // and registered services, beside their overview or the details of the selected one.
 
 import type { VNode } from 'preact';
-import { getJson } from '../data/api.js';
+import { findKitItems, type KitItem, type KitKind } from '../data/kit-items.js';
 import { useLoad } from '../data/load.js';
 import { linkTo, route } from '../data/route.js';
 import { currentUser } from '../data/session.js';
-import { encodeUtf8, parseKey, formatKey, type ByteString } from '../text/bytes.js';
+import { parseKey, formatKey, type ByteString } from '../text/bytes.js';
 import type { Span } from '../text/spans.js';
 import { EmptyState, Form, Heading, LoadResultView, useReveal } from '../ui/parts.js';
 import { Events } from './events.js';
@@ -16,18 +16,6 @@ import { Overview } from './overview.js';
 import { Schedules } from './schedules.js';
 import { TaskPage } from './task-page.js';
 import { Tasks } from './tasks.js';
-
-type KitKind = 'log' | 'queue' | 'service';
-
-interface KitItem {
-  readonly kind: KitKind;
-  readonly prefix: ByteString;
-}
-
-interface KitItems {
-  readonly items: readonly KitItem[];
-  readonly more: boolean;
-}
 
 const viewsByKind = {
   log: { title: 'Logs', View: LogView },
@@ -47,7 +35,7 @@ export function KitScreen(): VNode {
 }
 
 function KitBrowser({ readable }: { readonly readable: readonly Span[] }): VNode {
-  const items = useLoad((stop) => discoverKitItems(readable, stop), [readable], { pollIntervalMs: 30_000 });
+  const items = useLoad((stop) => findKitItems(readable, stop), [readable], { pollIntervalMs: 30_000 });
   const { parameters } = route.value;
   const kind = kindNames.find((one) => one === parameters['kind']);
   const { prefix } = parameters;
@@ -118,13 +106,6 @@ function KitItemList(props: {
       ))}
     </div>
   );
-}
-
-/** Searches each range that the user may read. */
-async function discoverKitItems(readable: readonly Span[], stop: AbortSignal): Promise<KitItems> {
-  const pages = await Promise.all(readable.map((span) => getJson<KitItems>('/v1/kit', { ...span }, stop)));
-  const items = pages.flatMap((page) => page.items).map(({ kind, prefix }) => ({ kind, prefix: encodeUtf8(prefix) }));
-  return { items, more: pages.some(({ more }) => more) };
 }
 
 function LogView({ prefix }: { readonly prefix: ByteString }): VNode {
