@@ -19,8 +19,14 @@ const withoutCountCache: Edit = {
   replace: '',
 };
 
+const withoutKeyIndex: Edit = {
+  file: 'kv/memtables.ts',
+  find: 'keyIndexFractionMax = 2 / 3',
+  replace: 'keyIndexFractionMax = 0',
+};
+
 export const editsByMutant: Readonly<Record<string, readonly Edit[]>> = {
-  'count-leak': [...editsOf('SCAN1', 'SCAN2'), withoutCountCache],
+  'count-leak': [...editsOf('SCAN1', 'SCAN2'), withoutCountCache, withoutKeyIndex],
   'login-expiry': [{ file: 'server/access/logins.ts', find: 'login.frame.isSliding === true &&', replace: 'false &&' }],
   'repeated-step': [
     {
