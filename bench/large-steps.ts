@@ -35,6 +35,8 @@ export interface Run {
   readonly cluster: ManagedCluster;
   readonly keys: number;
   readonly valueBytes: number;
+  /** The duration of a step that measures a rate. */
+  readonly rateSeconds: number;
   /** The factor for time limits, which are stated for a million keys. */
   readonly timeScale: number;
 }
@@ -128,7 +130,7 @@ function warmPageCache({ cluster }: Run): void {
 
 function measureRate(run: Run, op: 'put' | 'get' | 'page'): Promise<StepResult> {
   warmPageCache(run);
-  return measure(run, () => startLoad(run, run.cluster.members, op, 15).result);
+  return measure(run, () => startLoad(run, run.cluster.members, op, run.rateSeconds).result);
 }
 
 function measureRange(run: Run, op: 'count' | 'list' | 'delete', prefix: string, writer?: Load): Promise<StepResult> {
@@ -180,6 +182,7 @@ export const steps: Readonly<Record<string, (run: Run) => Promise<StepResult>>> 
   put: (run) => measureRate(run, 'put'),
   get: (run) => measureRate(run, 'get'),
   page: (run) => measureRate(run, 'page'),
+  'hot-get': (run) => measureRate({ ...run, keys: Math.min(run.keys, 10_000) }, 'get'),
   light: (run) => measure(run, () => sleep(10_000), startWriter(run)),
   count: async (run) => requireAllKeys(run, await measureRange(run, 'count', 'orders/', startWriter(run))),
   list: (run) => measureRange(run, 'list', 'orders/a', startWriter(run)),

@@ -1,13 +1,14 @@
-// npm run bench:run -- large: the life of a large store on three members of kvorum and of etcd, through etcd's Go client.
+// npm run bench:run -- large: the life of a large store on kvorum and on etcd, through etcd's Go client.
 //
 //   npm run bench:run -- large [--systems kvorum,etcd] [--keys 1000000] [--value-bytes 1024] [--rounds 1]
-//                              [--steps put,get,...] [--build DIRECTORY]
+//                              [--steps put,get,...] [--members 3] [--seconds 15] [--build DIRECTORY]
 //
 // The steps run in this order. The default is all of them, and a chosen step brings those that it needs.
 //
 //   fill             8 clients write the keys in random order, in transactions of 100 puts
 //   settle           20 s with only the writer
-//   put, get, page   64 clients for 15 s each, on random keys and with a warm page cache; a page has 20 keys
+//   put, get, page   64 clients for --seconds each, on random keys and with a warm page cache; a page has 20 keys
+//   hot-get          the same on 10,000 of the keys
 //   light            10 s with only the writer
 //   count, list      count all keys; list a sixteenth in pages of 1,000
 //   backup           save a backup
@@ -51,6 +52,8 @@ const { values } = parseArgs({
     'value-bytes': { type: 'string', default: '1024' },
     rounds: { type: 'string', default: '1' },
     steps: { type: 'string' },
+    members: { type: 'string', default: '3' },
+    seconds: { type: 'string', default: '15' },
     build: { type: 'string', default: '.' },
   },
 });
@@ -59,10 +62,14 @@ const keys = integerParser(100, 100_000_000)(values.keys);
 if (keys % 100 !== 0) throw new Error(`--keys must be a multiple of 100, got ${keys}`);
 const valueBytes = integerParser(64, 8_192)(values['value-bytes']);
 const roundCount = integerParser(1, 100)(values.rounds);
+const memberCount = integerParser(1, 3)(values.members);
+const rateSeconds = integerParser(1, 3_600)(values.seconds);
 const timeScale = Math.ceil(keys / 1_000_000);
 const chosenSteps = new Set(['fill', ...parseChoices('--steps', values.steps, Object.keys(steps))]);
 if (chosenSteps.has('count-restored')) chosenSteps.add('restore');
 if (chosenSteps.has('restore')) chosenSteps.add('backup');
+if (memberCount < 3 && ['restart', 'replace', 'replace-busy'].some((step) => chosenSteps.has(step)))
+  throw new Error('restarting or replacing a follower needs --members 3; choose other steps with --steps');
 
 /** The completed steps of one system in one round. */
 type Round = Map<string, StepResult>;
@@ -84,10 +91,10 @@ async function runRound(system: string): Promise<Round> {
       ? new KvorumCluster({ ...options, programDirectory: values.build })
       : new EtcdCluster({ ...options, programDirectory: runEtcdScript('programs') });
   try {
-    await cluster.bootstrap();
+    await cluster.bootstrap(memberCount);
     for (const [name, step] of Object.entries(steps)) {
       if (!chosenSteps.has(name)) continue;
-      const result = await step({ cluster, keys, valueBytes, timeScale }).catch((error: unknown) => ({
+      const result = await step({ cluster, keys, valueBytes, rateSeconds, timeScale }).catch((error: unknown) => ({
         error: String(error),
       }));
       report(system, name, result);

@@ -73,8 +73,8 @@ export abstract class ManagedCluster {
     return assertDefined(this.members[0], 'a running member');
   }
 
-  async bootstrap(): Promise<void> {
-    this.initialMembers = Array.from({ length: 3 }, () => this.createMember());
+  async bootstrap(memberCount = 3): Promise<void> {
+    this.initialMembers = Array.from({ length: memberCount }, () => this.createMember());
     await Promise.all(this.initialMembers.map((member) => this.start(member)));
   }
 

@@ -6,7 +6,7 @@
 // bench/report/plan.ts has the name and the command of each run. The figures are saved after every run, and the pages
 // are rewritten at the end. If a run fails, the others continue, and the report exits with 1.
 //
-//   --only     repeats these runs and keeps the other figures, which must be of the same versions and machine
+//   --only     repeats these runs and keeps the other figures; the pages say so if their versions or machines differ
 //   --render   rewrites the pages and the chart from the stored figures, without measuring
 //   --trial    checks the runs at small sizes, and writes its files under TMPDIR instead of into the repository
 //
@@ -17,7 +17,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { isDeepStrictEqual, parseArgs } from 'node:util';
 import { format } from 'prettier';
 import { root } from '../test/docs/markdown.js';
 import { cpuSteal, machineName } from './machine.js';
@@ -25,7 +25,7 @@ import { parseChoices } from './options.js';
 import { renderFiles } from './report/pages.js';
 import { figuresOf, runs, type RunName } from './report/plan.js';
 import { figuresVariable, type Samples } from './report/record.js';
-import { assertSameSetup, incompleteRuns, resultsPath, type Results, type RunResult } from './report/results.js';
+import { incompleteRuns, resultsPath, type Results, type RunResult, type Setup } from './report/results.js';
 import { etcdScript } from './systems.js';
 
 const { values } = parseArgs({
@@ -45,16 +45,15 @@ function write(path: string, text: string): void {
   writeFileSync(join(outputDirectory, path), text);
 }
 
+function readSetup(): Setup {
+  const etcd = execFileSync(etcdScript, ['version'], { encoding: 'utf8' }).trim();
+  return { kvorum: manifest.version, node: process.versions.node, etcd, machine: machineName() };
+}
+
 function openResults(): Results {
   const path = join(outputDirectory, resultsPath);
-  const read = (): Results => JSON.parse(readFileSync(path, 'utf8')) as Results;
-  if (values.render) return read();
-  const etcd = execFileSync(etcdScript, ['version'], { encoding: 'utf8' }).trim();
-  const setup = { kvorum: manifest.version, node: process.versions.node, etcd, machine: machineName() };
-  if (values.only === undefined || !existsSync(path)) return { setup, runs: {} };
-  const stored = read();
-  assertSameSetup(stored.setup, setup);
-  return stored;
+  const keepsFigures = values.render || (values.only !== undefined && existsSync(path));
+  return keepsFigures ? (JSON.parse(readFileSync(path, 'utf8')) as Results) : { setup: readSetup(), runs: {} };
 }
 
 function measure(name: RunName): { result: RunResult; hasFailed: boolean } {
@@ -82,8 +81,9 @@ const results = openResults();
 const failed: string[] = [];
 for (const name of names) {
   const { result, hasFailed } = measure(name);
+  const setup = readSetup();
   if (hasFailed) failed.push(name);
-  else results.runs[name] = result;
+  else results.runs[name] = isDeepStrictEqual(setup, results.setup) ? result : { ...result, setup };
   write(resultsPath, await format(JSON.stringify(results), { ...manifest.prettier, parser: 'json' }));
 }
 for (const [path, text] of renderFiles(results)) write(path, text);

@@ -5,7 +5,7 @@ import { root, table } from '../../test/docs/markdown.js';
 import { median } from '../ratios.js';
 import { drawChart } from './chart.js';
 import { headlines, tables, type Row } from './plan.js';
-import { formatRatio, ratiosOf, samplesOf, type Results } from './results.js';
+import { formatRatio, ratiosOf, samplesOf, type Results, type Setup } from './results.js';
 
 const pages = ['README.md', 'docs/performance.md', 'docs/operations/capacity.md'];
 
@@ -25,10 +25,27 @@ function renderTable(results: Results, rows: readonly Row[], peer: string | unde
   return table(head, cells);
 }
 
+function describeSetup({ kvorum, node, etcd }: Setup): string {
+  return `kvorum ${kvorum} on Node ${node} and for etcd ${etcd}`;
+}
+
+/** Names the tables that have figures of another setup. */
+function renderSetup({ setup, runs }: Results): string {
+  const titlesBySetup = new Map<string, Set<string>>();
+  for (const [name, { comparison, rows }] of Object.entries(tables)) {
+    for (const own of rows.flatMap(({ run }) => runs[run]?.setup ?? [])) {
+      const text = describeSetup(own) + (own.machine === setup.machine ? '' : ` (${own.machine})`);
+      titlesBySetup.set(text, (titlesBySetup.get(text) ?? new Set<string>()).add(`"${comparison?.title ?? name}"`));
+    }
+  }
+  const exceptions = [...titlesBySetup].map(
+    ([text, titles]) => ` Those of ${[...titles].join(' and ')} are for ${text}.`,
+  );
+  return `The figures are for ${describeSetup(setup)}.${exceptions.join('')} Servers and clients share one machine (${setup.machine}).`;
+}
+
 function renderSection(results: Results, name: string): string {
-  const { kvorum, node, etcd, machine } = results.setup;
-  if (name === 'setup')
-    return `The figures are for kvorum ${kvorum} on Node ${node} and for etcd ${etcd}. Servers and clients share one machine (${machine}).`;
+  if (name === 'setup') return renderSetup(results);
   if (name === 'headlines') return renderTable(results, headlines, 'etcd');
   const planned = tables[name];
   if (planned === undefined) throw new Error(`the generated section "${name}" has no table in bench/report/plan.ts`);

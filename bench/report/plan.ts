@@ -12,7 +12,8 @@ export const runs = {
   quota: { command: 'fleet --cores 0.4', trial: '--rounds 1' },
   neighbour: { command: 'neighbour', trial: '' },
   failover: { command: 'failover --round-trips 0 --kills 5', trial: '--kills 1' },
-  crowd: { command: 'crowd --parts fleet,memory --crowds native-watch', trial: '--rounds 1 --clients 100' },
+  crowd: { command: 'crowd --parts fleet --rounds 2', trial: '--rounds 1 --clients 100' },
+  crowdMemory: { command: 'crowd --parts memory --crowds native-watch', trial: '--clients 100' },
   tasks: { command: 'kit --workers 1,16 --beside bullmq', trial: '--rounds 1 --seconds 1' },
   postgres: {
     command: 'kit --workers 1 --beside pg-boss,pg-boss-batches,dbos --seconds 3',
@@ -22,6 +23,14 @@ export const runs = {
     command:
       'large --keys 500000 --rounds 3 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
     trial: '--keys 10000 --rounds 1',
+  },
+  pages: {
+    command: 'large --keys 500000 --members 1 --seconds 4 --steps put,get,page,hot-get --rounds 2',
+    trial: '--keys 10000 --rounds 1',
+  },
+  pagesBeyondIndex: {
+    command: 'large --keys 1500000 --members 1 --seconds 4 --steps page',
+    trial: '--keys 10000',
   },
   watches: { command: 'etcd-watches create replay --seconds 0.5 --rounds 2', trial: '--rounds 1' },
   nats: {
@@ -76,10 +85,16 @@ export const tables: Readonly<Record<string, Table>> = {
       rate('large', 'fill: requests/s', 'transactions/s, 100 puts each'),
       rate('large', 'put: requests/s', 'puts/s'),
       rate('large', 'get: requests/s', 'gets/s'),
-      rate('large', 'page: requests/s', 'pages/s, 20 keys each'),
       cost('large', 'list: seconds', 'listing a sixteenth, s'),
       cost('large', 'delete-part: seconds', 'deleting a sixteenth, s'),
       cost('large', 'fill: node peak MiB', 'memory while filling, MiB'),
+    ],
+  },
+  pages: {
+    comparison: { title: 'Pages of 20 keys, etcd API', peer: 'etcd' },
+    rows: [
+      rate('pages', 'page: requests/s', 'pages/s of 500,000 keys, within the index'),
+      rate('pagesBeyondIndex', 'page: requests/s', 'pages/s of 1,500,000 keys, beyond the index'),
     ],
   },
   recovery: {
@@ -141,7 +156,7 @@ export const tables: Readonly<Record<string, Table>> = {
     rows: [
       cost('quota', 'put, separate: CPU µs of the busiest main thread', 'a put, µs of the busiest main thread'),
       cost('quota', 'get, separate: CPU µs of the busiest main thread', 'a get, µs of the busiest main thread'),
-      cost('crowd', 'native-watch: MiB', 'a node with 10,000 native clients that have TLS and a watch, MiB'),
+      cost('crowdMemory', 'native-watch: MiB', 'a node with 10,000 native clients that have TLS and a watch, MiB'),
       rate('pod', 'get: requests/s', 'gets/s of one node with 1 GB of data, 512 MiB of memory and 3,000 disk reads/s'),
     ],
   },
@@ -151,7 +166,7 @@ export const tables: Readonly<Record<string, Table>> = {
 export const headlines: readonly Row[] = [
   rate('fleet', 'put, separate: requests/s', 'puts/s of 64 services, each with its own TLS connections'),
   rate('fleet', 'get, separate: requests/s', 'linearizable gets/s of those services'),
-  rate('large', 'page: requests/s', 'pages/s of 20 keys from a large store, through the etcd API'),
+  rate('pages', 'page: requests/s', 'pages/s of 20 keys from one member with 500,000, through the etcd API'),
   cost('failover', 'pause ms at a round trip of 0 ms', "write pause after the leader's process is killed, ms"),
 ];
 

@@ -12,21 +12,14 @@ export interface RunResult {
   readonly seconds: number;
   /** The share of the CPU time that the machine's host took away. */
   readonly stealPercent: number;
+  /** Set if the run was repeated with other versions or on another machine than the rest. */
+  readonly setup?: Setup;
   readonly figures: Readonly<Record<string, Samples>>;
 }
 
 export interface Results {
   readonly setup: Setup;
   readonly runs: Record<string, RunResult>;
-}
-
-export function assertSameSetup(stored: Setup, current: Setup): void {
-  for (const field of Object.keys(current) as (keyof Setup)[]) {
-    if (stored[field] === current[field]) continue;
-    throw new Error(
-      `the stored figures are for ${field} "${stored[field]}", not "${current[field]}": run the report without --only`,
-    );
-  }
 }
 
 /** The runs that lack a figure, or that were measured with another command than the plan has now. */

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { renderFiles } from '../../bench/report/pages.js';
 import { tables } from '../../bench/report/plan.js';
-import { assertSameSetup, incompleteRuns, resultsPath, type Results } from '../../bench/report/results.js';
+import { incompleteRuns, resultsPath, type Results } from '../../bench/report/results.js';
 import { root } from './markdown.js';
 
 const read = (path: string): string => readFileSync(root + path, 'utf8');
@@ -46,7 +46,10 @@ test('each row of the chart says by which factor kvorum is better or worse', () 
   );
 });
 
-test.each(['kvorum', 'node', 'etcd', 'machine'])('figures of another %s cannot be added', (field) => {
-  expect(() => assertSameSetup(results.setup, { ...results.setup })).not.toThrow();
-  expect(() => assertSameSetup(results.setup, { ...results.setup, [field]: 'other' })).toThrow(`are for ${field}`);
+test('the pages name the tables whose figures are of other versions or of another machine', () => {
+  const setup = { kvorum: '9.9.9', node: '99.0.0', etcd: '4.0.0', machine: 'another machine' };
+  const failover = { command: 'failover', seconds: 1, stealPercent: 0, figures: {}, setup };
+  expect(renderFiles({ ...results, runs: { failover } }).get('README.md')).toContain(
+    'Those of "A killed leader" are for kvorum 9.9.9 on Node 99.0.0 and for etcd 4.0.0 (another machine).',
+  );
 });
