@@ -2,7 +2,19 @@
 
 import { expect, test } from 'vitest';
 import { Fatal, once, Postpone, type StartOptions, type TaskHandler } from '../../../src/kit/index.js';
-import { countRequests, never, setUp, startAll, upTo, type Fixture } from './fixture.js';
+import { TaskAdmin } from '../../../src/kit/task/admin/admin.js';
+import {
+  countRequests,
+  deaf,
+  Gate,
+  intercepting,
+  never,
+  overriding,
+  setUp,
+  startAll,
+  upTo,
+  type Fixture,
+} from './fixture.js';
 
 const group = 'acme corp';
 
@@ -84,6 +96,63 @@ test('a purge refuses to drop the undo of a saga that no worker runs', async () 
   await expect(f.jobs.purge({ group })).rejects.toThrow(/unfinished tasks \(1, such as "s"\).*force/);
   f.jobs.work(handler);
   expect([await f.jobs.purge({ group }), await f.text('undone')]).toEqual([1, '1']);
+});
+
+test('a purge removes a task that a handler of the group starts meanwhile', async () => {
+  await using f = await setUp();
+  const [handlerGate, purgeGate] = [new Gate(), new Gate()];
+  f.jobs.work(async (_, { tx }) => {
+    await handlerGate.pass();
+    await f.jobs.in(tx).start('poll', { group, at: f.kv.clock.wallMs() + 3_600_000 });
+  });
+  const first = await f.jobs.start('poll', { group });
+  await f.reach(first, 'running');
+  const purged = f.open('operator', intercepting(/jobs\/cancel\//, purgeGate.hold)).purge({ group });
+  await f.c.waitFor(() => purgeGate.isReached);
+  handlerGate.open();
+  await f.reach(first, 'succeeded');
+  purgeGate.open();
+  expect([await purged, await findMentions(f, group)]).toEqual([2, []]);
+});
+
+test('the last slice of a purge removes the tasks that were started behind its cursor', async () => {
+  await using f = await setUp();
+  const admin = new TaskAdmin(f.kv, 'jobs/');
+  await startAll(
+    f,
+    upTo(60).map((at) => ['x', { id: `${100 + at}`, group }]),
+  );
+  const { next } = await admin.purge({ group }, { limit: 50 });
+  await f.jobs.start('x', { id: '200', group });
+  expect(await admin.purge({ group }, { limit: 50, after: next })).toEqual({ changed: 11, next: undefined });
+  expect(await findMentions(f, group)).toEqual([]);
+});
+
+test('a purge fails, and keeps the pause, while the group keeps getting tasks', async () => {
+  await using f = await setUp();
+  await f.jobs.pause({ group });
+  const operator = f.open('operator', (kv) =>
+    overriding(kv, { txn: (transaction) => f.jobs.start('x', { group }).then(() => kv.txn(transaction)) }),
+  );
+  await expect(operator.purge({ group })).rejects.toThrow(/still gets new tasks/);
+  expect((await f.jobs.limits({ group })).isPaused).toBe(true);
+});
+
+test('a forced purge aborts a handler whose worker learns of it only after the record is gone', async () => {
+  await using f = await setUp();
+  let isDeaf = false;
+  const signals: AbortSignal[] = [];
+  f.open(
+    'worker',
+    deaf(() => isDeaf),
+  ).work((_, { signal }) => signals.push(signal) && never());
+  await f.jobs.start('x', { group });
+  await f.c.waitFor(() => signals.length === 1);
+  isDeaf = true;
+  await f.jobs.purge({ group, force: true });
+  isDeaf = false;
+  await f.c.advance(1_000);
+  expect(signals[0].aborted).toBe(true);
 });
 
 test('a purge keeps the order of an ordering key that other groups share', async () => {

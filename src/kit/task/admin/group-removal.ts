@@ -66,21 +66,21 @@ export class GroupRemoval {
     const { clock } = this.#kv;
     if (slice.after === undefined) await this.#removeSchedules();
     let [changed, deadlineMs] = [0, Infinity];
-    for (let [passes, limit] = [1, slice.limit]; ; passes++) {
+    for (let [passes, after, limit] = [1, slice.after, slice.limit]; ; passes++) {
       const remaining = { count: 0, id: '' };
-      const next = await this.#forEachPage({ after: slice.after, limit }, async (page) => {
+      const next = await this.#forEachPage({ after, limit }, async (page) => {
         await this.#endAll(page, isForced);
         const { deletedCount, keptIds } = await this.#deleteEnded(page);
         changed += deletedCount;
         [remaining.count, remaining.id] = [remaining.count + keptIds.length, keptIds[0] ?? remaining.id];
       });
-      if (remaining.count === 0) {
-        if (next === undefined) await this.#removeLimits();
-        return { changed, next };
-      }
-      limit &&= remaining.count;
+      if (remaining.count > 0) limit &&= remaining.count;
+      else if (next !== undefined || (await this.#removeLimitsIfEmpty())) return { changed, next };
+      // A task was started behind the cursor, for example by a handler of the group that finished meanwhile.
+      else [after, limit] = [undefined, slice.limit];
       deadlineMs = Math.min(deadlineMs, clock.nowMs() + purgeWaitMs);
-      if (clock.nowMs() >= deadlineMs) throw this.#unfinishedError(remaining);
+      if (clock.nowMs() >= deadlineMs)
+        throw remaining.count > 0 ? this.#unfinishedError(remaining) : this.#newTasksError();
       await clock.sleep(backoffMs(clock, passes, 20, 2_000));
     }
   }
@@ -207,12 +207,19 @@ export class GroupRemoval {
     if (entries.length > 0) await this.#kv.txn({ success: entries.map(({ keyText }) => ({ delete: keyText })) });
   }
 
-  /** The turns name the group too, and the dispatcher must not write its rate again. */
-  async #removeLimits(): Promise<void> {
+  /** Returns whether the group had no task left. The turns name it too, and the dispatcher must not write its rate again. */
+  async #removeLimitsIfEmpty(): Promise<boolean> {
     const layout = this.#layout;
+    const compare = [{ prefix: layout.groupIndexPrefix(this.#group), exists: false }];
     const keys = [layout.groupLimitsPrefix + this.#group, layout.groupStartsPrefix + this.#group];
     const success = [...keys.map((key) => ({ delete: key })), ...buildRevokeTurnsSteps(layout)];
-    await retryUntilResponse(this.#kv, () => this.#kv.txn({ success }));
+    const { response } = await retryUntilResponse(this.#kv, () => this.#kv.txn({ compare, success }));
+    return response.succeeded;
+  }
+
+  #newTasksError(): KvorumError {
+    const message = `the group ${JSON.stringify(this.#group)} of ${this.#layout.prefix} still gets new tasks after ${purgeWaitMs} ms; stop what starts them, or pause the group if its own handlers do, and repeat the purge`;
+    return new KvorumError('CONFLICT', message, { details: { reason: 'unfinished' } });
   }
 
   #unfinishedError({ count, id }: { readonly count: number; readonly id: string }): KvorumError {

@@ -75,7 +75,9 @@ export class OverdueMarkers {
 
   async #isDiscarded({ queueEntry }: ClaimIdentity): Promise<boolean> {
     const entry = await this.#queue.kv.get(this.#queue.layout.recordPrefix + queueEntry.id);
-    return entry !== undefined && parseTaskRecord(entry).header.outcome === 'discarded';
+    // The purge of a group deletes a record right after it has discarded the task.
+    if (entry === undefined) return queueEntry.group !== undefined;
+    return parseTaskRecord(entry).header.outcome === 'discarded';
   }
 
   #keyOf({ queueEntry, revision }: ClaimIdentity): string {
