@@ -16,11 +16,16 @@ import { linkToTask, taskTabs, type Task, type TaskTab } from './model.js';
 import { BlockerDescription, CursorPager, WaitDescription } from './parts.js';
 import { listStepOptions, TaskActions } from './task-actions.js';
 
+interface OverdueHandler {
+  readonly id: string;
+  readonly sinceMs: number;
+}
+
 interface TaskList {
   readonly counts: Readonly<Record<string, number>>;
   /** How many of the ready, delayed and running tasks are stuck. */
   readonly stuck?: Readonly<Partial<Record<TaskTab, number>>> & { readonly isTruncated: boolean };
-  readonly overdue?: readonly { readonly id: string; readonly sinceMs: number }[];
+  readonly overdue?: readonly OverdueHandler[];
   readonly tasks: readonly Task[];
   readonly next?: string;
   readonly isPaused?: boolean;
@@ -50,7 +55,7 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
   };
   const find = (field: (name: string) => string): void =>
     void (location.hash = linkToTask(prefix, parseKey(field('id')), state));
-  const none = state === 'dead' ? 'No dead letters' : `No ${state} tasks`;
+  const none = `No ${state === 'dead' ? 'dead letters' : `${state} tasks`}${group === undefined ? '' : ' in this group'}`;
   const summary = list.data && (
     <span class="muted">
       {isPaused && <Badge tone="warn">paused</Badge>} {pluralize(counts['workers'] ?? 0, 'worker')}
@@ -63,14 +68,8 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
         <button>Find</button>
       </Form>
       {state !== 'blocked' && <GroupFilter group={group} />}
-      {overdue.map(({ id, sinceMs }) => (
-        <Notice tone="warn">
-          The handler of{' '}
-          <a href={linkToTask(prefix, encodeUtf8(id), state)}>
-            <PrintableName text={id} />
-          </a>{' '}
-          is overdue since {formatTime(sinceMs)}, and counts towards the queue's limit.
-        </Notice>
+      {overdue.map((handler) => (
+        <OverdueNotice prefix={prefix} state={state} {...handler} />
       ))}
       <Tabs
         label="State"
@@ -101,6 +100,19 @@ export function Tasks({ prefix }: { readonly prefix: ByteString }): VNode {
       </LoadResultView>
       <CursorPager after={after} next={next} onChange={(cursor) => setParameters({ after: cursor })} />
     </Card>
+  );
+}
+
+function OverdueNotice(props: OverdueHandler & { readonly prefix: ByteString; readonly state: TaskTab }): VNode {
+  const { prefix, state, id, sinceMs } = props;
+  return (
+    <Notice tone="warn">
+      The handler of{' '}
+      <a href={linkToTask(prefix, encodeUtf8(id), state)}>
+        <PrintableName text={id} />
+      </a>{' '}
+      is overdue since {formatTime(sinceMs)}, and counts towards the queue's limit.
+    </Notice>
   );
 }
 
