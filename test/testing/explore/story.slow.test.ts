@@ -179,6 +179,18 @@ test('the line of a fault shows the value of its moment, and the closing words d
   );
 });
 
+test('the closing words do not say of a write that the cluster refused that it never arrived', async () => {
+  const scenario: Scenario = async (world) => {
+    await world.kv.put('parcel', 'new');
+    const call = world.service('post', (kv) => kv);
+    await call((kv) => kv.put('parcel', 'sent', { ifAbsent: true }).catch(() => undefined));
+    assert.fail('the end');
+  };
+  const { replay } = replaying('cutOff', 'post: put parcel', 'brief');
+  const { message } = await failureOf(scenario, { replay: { ...replay, outageMs: 1_000 } });
+  expect(message).toContain('The request had to wait.');
+});
+
 test('ids that begin with the same time do not look the same', async () => {
   const ids = ['1', '2'].map((last) => `018bcfe5-6800-7000-8000-00000000000${last}`);
   expect((await linesAbout(ids)).slice(0, 2)).toEqual(['018bcfe5…0001', '018bcfe5…0002']);

@@ -39,7 +39,7 @@ const explainByKind: Readonly<Record<FaultKind, Explain>> = {
     'Until it caught up, the watches, live views and weak reads that this follower served lacked newer writes.',
   ],
   failover: ({ recorded: { result } }) => [
-    result instanceof KvorumError
+    hasGivenUp(result)
       ? `The request failed with ${result.code} before the cluster had elected a new leader.`
       : 'Requests waited until the cluster had elected a new leader.',
   ],
@@ -128,6 +128,11 @@ function isUnknown({ result }: RecordedRequest): boolean {
   return result instanceof KvorumError && result.outcome === 'unknown';
 }
 
+/** Whether the client has stopped waiting. Any other error is a response of the cluster. */
+function hasGivenUp(result: unknown): result is KvorumError {
+  return result instanceof KvorumError && ['TIMEOUT', 'UNAVAILABLE', 'ABORTED', 'CLOSED'].includes(result.code);
+}
+
 function explainLostResponse({ recorded }: Context): string {
   if (isUnknown(recorded)) return 'A write that fails with the outcome "unknown" may have been applied.';
   return recorded.result === undefined
@@ -138,7 +143,7 @@ function explainLostResponse({ recorded }: Context): string {
 function explainCutOff(context: Context): (string | false)[] {
   const { fault, recorded } = context;
   if (fault.variant === 'watchers') return ['They kept running, and their watches and live views lacked newer writes.'];
-  const fate = recorded.result instanceof KvorumError ? 'never reached the cluster, and failed' : 'had to wait';
+  const fate = hasGivenUp(recorded.result) ? 'never reached the cluster, and failed' : 'had to wait';
   return [fault.variant === undefined && 'It kept running.', `The request ${fate}.`, explainLocks(context)];
 }
 
