@@ -46,6 +46,59 @@ test('timers, delayed tasks and schedules run at their times, TTL keys expire, a
     for (const ms of elapsedMs) expect(Math.floor((ms - 3 * dayMs) / 2_000)).toBe(0);
   }));
 
+test('a skip stops for each timer that was set before it, and for the pauses of every nightly job', () =>
+  runOnce(async (world) => {
+    const startMs = Date.now();
+    const minutes = [50, 52, 54, 56, 58, 60, 62, 64];
+    const firedMinutes: number[] = [];
+    const jobSeconds: number[] = [];
+    const runJob = async () => {
+      const beganMs = Date.now();
+      await sleep(3_000);
+      jobSeconds.push(Math.round((Date.now() - beganMs) / 1_000));
+    };
+    const start = () => {
+      for (const minute of minutes)
+        setTimeout(() => firedMinutes.push(Math.round((Date.now() - startMs) / 60_000)), minute * 60_000);
+      setInterval(() => void runJob(), dayMs);
+    };
+    await world.service('library', start, { instances: 1 })(() => undefined);
+    await world.skip(8.5 * dayMs);
+    expect({ firedMinutes, jobSeconds }).toEqual({ firedMinutes: minutes, jobSeconds: Array(8).fill(3) });
+  }));
+
+test('a daily timer runs every day of three years', () =>
+  runOnce(async (world) => {
+    let dayCount = 0;
+    await world.service('library', () => setInterval(() => dayCount++, dayMs), { instances: 1 })(() => undefined);
+    await world.skip(3 * 365 * dayMs);
+    expect(dayCount).toBe(3 * 365);
+  }));
+
+test('a lease from grantLease runs out unless the code keeps renewing it', () =>
+  runOnce(async (world) => {
+    const call = world.service('library', (kv) => kv, { instances: 1 });
+    await call(async (kv) => {
+      const hold = async (key: string, ttlMs: number) => {
+        const lease = await kv.grantLease({ ttlMs });
+        await kv.put(key, '', { lease });
+        return lease;
+      };
+      await hold('desks/minute', 60_000);
+      await hold('desks/week', 7 * dayMs);
+      const renewed = await hold('desks/renewed', 60_000);
+      setInterval(() => void kv.keepLeaseAlive(renewed), 20_000);
+    });
+    const listDesks = async () => {
+      const entries = await Promise.all(['minute', 'week', 'renewed'].map((name) => world.kv.get(`desks/${name}`)));
+      return entries.map((entry) => entry !== undefined);
+    };
+    await world.skip(6 * dayMs);
+    expect(await listDesks()).toEqual([false, true, true]);
+    await world.skip(2 * dayMs);
+    expect(await listDesks()).toEqual([false, false, true]);
+  }));
+
 test('the lease of a dead instance runs out', () =>
   runOnce(async (world) => {
     const call = world.service('library', (kv) => kv, { instances: 1 });
@@ -74,6 +127,19 @@ test('a fault during a skip runs its course, and can show a bug', async () => {
     /skips ahead[^]*8640\d\.\d+ s .*CRASHES after/,
   );
   await search(scenario(true), { ...only('crashAfter'), runs: 3 });
+});
+
+test('the outage of a partner does not last through a skip', async () => {
+  const scenario: Scenario = async (world) => {
+    let mailCount = 0;
+    const mail = world.partner('mail', { send: () => ++mailCount });
+    const start = () => setInterval(() => void mail.send().catch(() => undefined), dayMs);
+    await world.service('library', start, { instances: 1 })(() => undefined);
+    await world.skip(3.5 * dayMs);
+    expect(mailCount).toBe(2);
+  };
+  const faults = [{ kind: 'partnerError', variant: 'long', at: 'library: call mail.send', nth: 1 }] as const;
+  await search(scenario, { replay: { seed: 1, nodes: 1, outageMs: 15_000, faults } });
 });
 
 test('a long sleep skips, but a long time limit does not', () =>

@@ -187,6 +187,7 @@ export function createClient(stage: Stage, engine: ExploreEngine, timeoutMs: num
   const client = new KvorumClient(engine, timeoutMs, (done) => done(), engine, undefined, false);
   Object.defineProperty(client, 'clock', { value: createHostClock(stage, engine) });
   stage.clients.push(client);
+  stage.manualLeases.observe(client);
   for (const name of multiStepMethods) {
     const method = (client[name] as Method).bind(client);
     const value: Method = (...parameters) => {

@@ -19,13 +19,13 @@ export class PartnerOutage {
 
   constructor(stage: Stage) {
     this.stage = stage;
-    this.startMs = stage.cluster.nowMs;
+    this.startMs = stage.cluster.calendar.nowMs;
   }
 
   /** Whether the partner is still down for this call. The first call that it serves ends the outage. */
   fails(call: RecordedRequest): boolean {
     const { stage } = this;
-    const downMs = call.sentAtMs - this.startMs;
+    const downMs = stage.cluster.calendar.nowMs - this.startMs;
     const isSameWork = ({ hostName, attempt }: RecordedRequest): boolean =>
       hostName === call.hostName && attempt === call.attempt;
     const tries = this.failedCalls.filter(isSameWork);

@@ -3,8 +3,8 @@
 import type { KvorumClient } from '../../../client/client.js';
 import { discardTtlLeases } from '../../../client/leases/ttl-keys.js';
 import { ageTtlLeases, hasExpiredDueLeases, hasTtlLeases } from '../../cluster/ttl-aging.js';
-import type { Appointment } from '../globals/calendar.js';
 import type { Host } from '../globals/host.js';
+import { SkipStops } from './skip-stops.js';
 import type { Stage } from './stage.js';
 
 interface Skip {
@@ -20,12 +20,6 @@ interface Skip {
 const quietMs = 250;
 const activityMsMax = 20_000;
 const pollMs = 5;
-/** Anything may repeat this often, as the retries of a task do. */
-const stopsPerSourceMax = 5;
-/** Beyond that, a skip stops for what repeats at most this often during it, or at most daily. */
-const repetitionsMax = 100;
-const dailyMs = 23 * 3_600_000;
-const stopsMax = 1_000;
 
 export class Skipper {
   private readonly stage: Stage;
@@ -61,7 +55,7 @@ export class Skipper {
   private async run(): Promise<void> {
     const { cluster, log, pendingWaits } = this.stage;
     const { calendar } = cluster;
-    const stoppedSources: string[] = [];
+    const stops = new SkipStops();
     let announced: Skip | undefined;
     for (;;) {
       await this.waitUntilQuiet();
@@ -72,8 +66,7 @@ export class Skipper {
         ({ host, dueMs }) => host === this.director && dueMs < skip.untilMs - 1,
       );
       if (skip.isTimer && (pendingWaits.size > 0 || hasShorterTimer)) continue;
-      const stop = appointments.find((next) => isWorthStopping(next, skip, stoppedSources));
-      if (stop?.source !== undefined) stoppedSources.push(stop.source);
+      const stop = stops.choose(appointments, skip.untilMs, skip.lengthMs);
       const text = `skips ahead by ${Math.round((skip.untilMs - calendar.nowMs) / 1_000)} s`;
       if (announced !== skip) log.add(this.director.name, { type: 'turn', text });
       announced = skip;
@@ -113,7 +106,7 @@ export class Skipper {
       await this.ageTtls(byMs);
       await this.waitUntil(() => hasExpiredDueLeases(cluster.leader));
     }
-    await this.revokeAbandonedLeases(byMs);
+    await this.revokeExpiringLeases(byMs);
     for (const machine of cluster.world.machines) machine.jumpWallClock(byMs);
     cluster.calendar.jump(byMs);
     // After a restart, the nodes would otherwise take the jump for an outage since their last entry.
@@ -132,14 +125,19 @@ export class Skipper {
     return ageTtlLeases(context, byMs);
   }
 
-  /** A living holder would have renewed its lease, but that of a dead one runs out. */
-  private async revokeAbandonedLeases(byMs: number): Promise<void> {
-    for (const lease of this.stage.leases) {
-      if (!lease.holder.isDead || (lease.leftMs -= byMs) > 0) continue;
-      this.stage.leases.delete(lease);
+  /** The client of a living holder would have renewed its lease, but that of a dead one runs out. */
+  private async revokeExpiringLeases(byMs: number): Promise<void> {
+    const { leases, manualLeases } = this.stage;
+    const abandonedIds: number[] = [];
+    for (const lease of leases) {
+      if (manualLeases.has(lease.id) || !lease.holder.isDead || (lease.leftMs -= byMs) > 0) continue;
+      leases.delete(lease);
+      abandonedIds.push(lease.id);
+    }
+    for (const id of [...abandonedIds, ...manualLeases.takeExpiring(byMs)]) {
       // It fails if the lease has ended already.
       await this.operator()
-        .revokeLease(lease.id)
+        .revokeLease(id)
         .catch(() => undefined);
     }
   }
@@ -147,10 +145,4 @@ export class Skipper {
   private async waitUntil(condition: () => boolean): Promise<void> {
     while (!condition()) await this.director.sleep(pollMs);
   }
-}
-
-function isWorthStopping({ source, dueMs, delayMs }: Appointment, skip: Skip, stopped: readonly string[]): boolean {
-  if (source === undefined || dueMs >= skip.untilMs || stopped.length >= stopsMax) return false;
-  const isRare = delayMs >= Math.min(dailyMs, skip.lengthMs / repetitionsMax);
-  return isRare || stopped.filter((other) => other === source).length < stopsPerSourceMax;
 }

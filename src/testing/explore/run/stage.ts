@@ -11,6 +11,7 @@ import { Calls } from './calls.js';
 import { Cluster } from './cluster.js';
 import { Durations } from './durations.js';
 import { RunLog, type RecordedRequest } from './events.js';
+import { ManualLeases } from './manual-leases.js';
 
 export interface RunMode {
   /** Whether source lines must be exact. */
@@ -60,6 +61,7 @@ export class Stage {
   readonly hosts: Host[] = [];
   readonly clients: KvorumClient[] = [];
   readonly leases = new Set<HeldLease>();
+  readonly manualLeases: ManualLeases;
   /** Added to the time after which the scenario hangs. */
   extraMs = 0;
   /** When the faults so far will have ended, and the leases of crashed instances expired. */
@@ -83,6 +85,7 @@ export class Stage {
     this.mode = mode;
     this.cluster = new Cluster(plan);
     this.aims = new Aims(plan);
+    this.manualLeases = new ManualLeases(this.cluster.calendar);
     this.log = new RunLog(() => this.cluster.calendar.nowMs);
   }
 
