@@ -183,7 +183,7 @@ test('the closing words do not say of a write that the cluster refused that it n
   const scenario: Scenario = async (world) => {
     await world.kv.put('parcel', 'new');
     const call = world.service('post', (kv) => kv);
-    await call((kv) => kv.put('parcel', 'sent', { ifAbsent: true }).catch(() => undefined));
+    await call((kv) => kv.put('parcel', 'sent', { lease: 12_345 }).catch(() => undefined));
     assert.fail('the end');
   };
   const { replay } = replaying('cutOff', 'post: put parcel', 'brief');
