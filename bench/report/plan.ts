@@ -12,7 +12,7 @@ export const runs = {
   quota: { command: 'fleet --cores 0.4', trial: '--rounds 1' },
   neighbour: { command: 'neighbour', trial: '' },
   failover: { command: 'failover --round-trips 0 --kills 5', trial: '--kills 1' },
-  crowd: { command: 'crowd --parts fleet --rounds 2', trial: '--rounds 1 --clients 100' },
+  crowd: { command: 'crowd --parts fleet --rounds 1', trial: '--clients 100' },
   crowdMemory: { command: 'crowd --parts memory --crowds native-watch', trial: '--clients 100' },
   tasks: { command: 'kit --workers 1,16 --beside bullmq', trial: '--rounds 1 --seconds 1' },
   postgres: {
