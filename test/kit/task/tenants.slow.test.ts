@@ -232,3 +232,14 @@ test('once purges the records of a prefix of ids, in pages', async () => {
   expect(await findMentions(f, 'acme/')).toEqual([]);
   expect([await request('acme/1', 2, () => 'new'), await request('acme2/1', 1, () => 'new')]).toEqual(['new', 'first']);
 });
+
+test('a purge that is repeated after an error removes the timers of its schedules, and no others', async () => {
+  await using f = await setUp();
+  for (const group of ['acme', 'globex']) await f.jobs.schedule(group, { cron: '0 1 * * *', input: '', group });
+  const interrupted = f.open('interrupted', (kv) =>
+    overriding(kv, { txn: (...args) => kv.txn(...args).then(() => Promise.reject(new Error('interrupted'))) }),
+  );
+  await expect(interrupted.purge({ group: 'acme' })).rejects.toThrow('interrupted');
+  await f.jobs.purge({ group: 'acme' });
+  expect(await f.keys()).toEqual(['cron/globex', expect.stringMatching(/^ct\/\w+globex$/)]);
+});

@@ -189,18 +189,30 @@ export class GroupRemoval {
     return { deletedCount: 0, keptIds: page.map(({ keyText }) => idOfIndexKey(keyText)) };
   }
 
-  /** Schedules have no index by group. A timer can lie later than its schedule says, so the timers are read too. */
+  /**
+   * Schedules have no index by group. A timer can lie later than its schedule says, and an interrupted purge may have
+   * deleted only the schedule, so every timer without a schedule is deleted.
+   */
   async #removeSchedules(): Promise<void> {
     const [kv, { schedulesPrefix, scheduleTimersPrefix }] = [this.#kv, this.#layout];
-    const names = new Set<string>();
+    const otherKeys = new Set<string>();
     for await (const page of readPages(kv, { prefix: schedulesPrefix })) {
-      const own = page.filter((entry) => parseSchedule(entry).header.group === this.#group);
-      for (const { keyText } of own) names.add(keyText.slice(schedulesPrefix.length));
+      const own: Entry[] = [];
+      for (const entry of page) {
+        if (parseSchedule(entry).header.group === this.#group) own.push(entry);
+        else otherKeys.add(entry.keyText);
+      }
       await this.#delete(own);
     }
-    if (names.size === 0) return;
-    for await (const page of readPages(kv, { prefix: scheduleTimersPrefix, keysOnly: true }))
-      await this.#delete(page.filter(({ keyText }) => names.has(parseTimedKey(scheduleTimersPrefix, keyText).id)));
+    for await (const page of readPages(kv, { prefix: scheduleTimersPrefix, keysOnly: true })) {
+      const success = page.flatMap(({ keyText }) => {
+        const key = schedulesPrefix + parseTimedKey(scheduleTimersPrefix, keyText).id;
+        // The compare spares a schedule that was defined in the meantime.
+        const transaction = { compare: [{ key, exists: false }], success: [{ delete: keyText }] };
+        return otherKeys.has(key) ? [] : [{ transaction }];
+      });
+      if (success.length > 0) await kv.txn({ success });
+    }
   }
 
   async #delete(entries: readonly Entry[]): Promise<void> {
