@@ -1,10 +1,11 @@
 // Finds event logs, task queues and services by the layout of their keys. There is no registry of them, so it walks the
 // key tree breadth first, within a bound on its reads.
 
-import { fromByteString, type ByteString } from '../../base/bytes.js';
+import { fromByteString, toByteString, toBytes, type ByteString } from '../../base/bytes.js';
 import { tryDecodeUtf8 } from '../../base/escapes.js';
 import type { Entry } from '../../client/index.js';
 import { parseInstance } from '../service/layout.js';
+import { parseIndexValue } from '../task/queue/sweeper.js';
 import { namesByKind } from './key-classifier.js';
 
 export interface KitResource {
@@ -34,6 +35,8 @@ const rootChildrenMax = 1_000;
 /** A directory with more children probably holds records, so the rest of it is searched last. */
 const childrenMax = 200;
 const instanceProbesMax = 3;
+/** How many `/` an id of `once` may contain. The records of one with more are taken for a queue. */
+const idDepthMax = 8;
 /** Listing this many keys costs about as much as a seek. */
 const keysPerSeek = 20;
 /** The records of the HTTP API's idempotency keys. */
@@ -66,11 +69,31 @@ export async function discoverKit(tree: KeyTree): Promise<{ items: KitResource[]
     if (prefix && after === undefined && (await hasInstance(tree, children))) items.push({ kind: 'service', prefix });
     for (const key of directories) if (key !== skippedDirectory && !layouts.owns(key)) pending.push({ directory: key });
   };
-  while (pending.length + unfinished.length > 0) {
-    if (seeks >= keySeeksMax || tree.signal?.aborted === true) return { items, more: true };
+  const hasMore = (): boolean => pending.length + unfinished.length > 0;
+  while (hasMore() && seeks < keySeeksMax && tree.signal?.aborted !== true) {
     await Promise.all((pending.length > 0 ? pending : unfinished).splice(0, tree.concurrentListingsMax).map(search));
   }
-  return { items, more: false };
+  const resources: KitResource[] = [];
+  for (const item of items) {
+    const isInDoubt = item.kind === 'queue' && layouts.hasOnlyEndedTasks(item.prefix) && tree.signal?.aborted !== true;
+    if (!isInDoubt || !(await belongsToOnce(tree, item.prefix))) resources.push(item);
+  }
+  return { items: resources, more: hasMore() };
+}
+
+/** `once` has the layout of a queue whose tasks have all ended. Only its index values name a retention. */
+async function belongsToOnce(tree: KeyTree, prefix: string): Promise<boolean> {
+  let directory = toByteString(toBytes(`${prefix}x/`));
+  for (let depth = 0; depth <= idDepthMax; depth++) {
+    const [child] = await tree.list(directory, 1);
+    if (child === undefined) return false;
+    if (child.record !== undefined) {
+      const entry = await tree.get(fromByteString(child.key));
+      return entry !== undefined && parseIndexValue(entry).keepMs > 0;
+    }
+    directory = child.key;
+  }
+  return false;
 }
 
 /** Recognizes queues and logs by the names of their children, which may come from several listings. */
@@ -81,15 +104,21 @@ class LayoutDetector {
   /** Returns the queue or log that this child reveals, if any. */
   add(child: ByteString): KitResource[] {
     const { prefix, name } = splitChild(child);
-    if (prefix === '' || this.#kindByPrefix.has(prefix)) return [];
+    if (prefix === '') return [];
     const names = (this.#namesByPrefix.get(prefix) ?? new Set()).add(name);
     this.#namesByPrefix.set(prefix, names);
+    if (this.#kindByPrefix.has(prefix)) return [];
     const count = (...wanted: string[]): number => wanted.filter((one) => names.has(one)).length;
     const isQueue = (names.has('t/') && count(...indexNames) > 0) || count('cron/', 'ct/') === 2;
     if (!isQueue && count('e/', 'c/', 's/', 'about') < 2) return [];
     const kind = isQueue ? 'queue' : 'log';
     this.#kindByPrefix.set(prefix, kind);
     return [{ kind, prefix }];
+  }
+
+  hasOnlyEndedTasks(prefix: string): boolean {
+    const names = this.#namesByPrefix.get(prefix);
+    return namesByKind.queue.every((name) => names?.has(name) === (name === 't/' || name === 'x/'));
   }
 
   /** Whether the directory holds no other queue or log. The followers of a log, in `c/`, can have task queues. */

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { setWallClockEpoch } from '../../../src/client/access/access.js';
 import type { Kvorum } from '../../../src/client/index.js';
-import { Fatal, log, task, type Handle, type Task, type TaskState } from '../../../src/kit/index.js';
+import { Fatal, log, once, task, type Handle, type Task, type TaskState } from '../../../src/kit/index.js';
 // The routes load this module on first use. Loading it here keeps virtual time from passing while they do.
 import { readOverview, type KitOverview, type KitSummary } from '../../../src/kit/internal.js';
 import { createKeyTree } from '../../../src/kit/overview/client-key-tree.js';
@@ -168,6 +168,16 @@ test('the search finds queues of every name, also inside others and after many k
   const direct = await discoverKit(createKeyTree(kv));
   for (const { items, more } of [direct, await read<typeof direct>('/kit')])
     expect([items.map(({ prefix }) => prefix).sort(), more]).toEqual([prefixes, false]);
+});
+
+test('the search tells the records of `once` from a queue whose tasks have all ended', async () => {
+  await once(kv, 'requests/')('7', null, ignore);
+  await once(kv, 'é:')('acme/orders/7', null, ignore);
+  await (await open('jobs/').start('x', { id: 'acme/7' })).cancel();
+  await (await open('hooks/').start('x', { group: 'acme' })).cancel();
+  const direct = await discoverKit(createKeyTree(kv));
+  for (const { items } of [direct, await read<typeof direct>('/kit')])
+    expect(items.map(({ prefix }) => prefix).sort()).toEqual(['hooks/', 'jobs/']);
 });
 
 test('the search says that it stopped early in an endless directory', async () => {
