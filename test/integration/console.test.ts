@@ -479,6 +479,9 @@ describeWithProgram('chromium', 'the web console', (path) => {
     await shows('ready 1');
     await page.getByRole('link', { name: 'hook-a' }).waitFor({ state: 'detached' });
     await screenshot('group');
+    await hooks.start('x', { id: 'hook-c', group: 'globex', at: new Date('2099-06-15T12:00Z') });
+    await click(/^delayed/);
+    await shows(/Next attempt at 2099-06-1/, page.getByRole('row', { name: 'hook-c' }));
     await go('#/kit?kind=queue&prefix=hooks/&id=hook-a');
     await page.getByRole('link', { name: markup }).click();
     await page.getByRole('link', { name: 'hook-a' }).waitFor();

@@ -117,7 +117,7 @@ function OverdueNotice(props: OverdueHandler & { readonly prefix: ByteString; re
 }
 
 function TaskRow({ prefix, task }: { readonly prefix: ByteString; readonly task: Task }): VNode {
-  const { id, state, attempts, createdMs, waitingFor, error, blockedBy, isCancelling, group, priority } = task;
+  const { id, state, attempts, createdMs, dueMs, waitingFor, error, blockedBy, isCancelling, group, priority } = task;
   const ownDetails = waitingFor ? (
     <WaitDescription wait={waitingFor} />
   ) : (
@@ -141,6 +141,7 @@ function TaskRow({ prefix, task }: { readonly prefix: ByteString; readonly task:
       <td class="message">
         {isCancelling && <Badge>cancelling</Badge>}{' '}
         {blockedBy ? <BlockerDescription blocker={blockedBy} /> : ownDetails}
+        {dueMs !== undefined && !waitingFor && <div class="muted">Next attempt at {formatTime(dueMs)}</div>}
       </td>
       <td class="actions">
         <TaskActions prefix={prefix} task={task} />
