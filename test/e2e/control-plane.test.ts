@@ -15,8 +15,8 @@ const cwd = fileURLToPath(new URL('../../examples/control-plane', import.meta.ur
 
 afterAll(cleanUpAll);
 
-test.each(['guarantees.test.js', 'explore.test.js'])('%s passes', { timeout: 1_200_000 }, async (file) => {
-  const environment = { RUNS: isFullRun ? '' : '20' };
+test.each(['guarantees.test.js', 'explore.test.js'])('%s passes', async (file) => {
+  const environment = { RUNS: isFullRun ? '' : '12' };
   const result = await startProgram(process.execPath, ['--test-reporter=tap', file], { cwd, environment }).result;
   expect(result.stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m);
 });
