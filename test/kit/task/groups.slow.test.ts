@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { Fatal, task, type StartOptions, type TaskHandler } from '../../../src/kit/index.js';
 import { iterations } from '../../iterations.js';
-import { boom, countRequests, Gate, never, setUp, startAll, upTo, type Fixture } from './fixture.js';
+import { boom, countRequests, Gate, never, overriding, setUp, startAll, upTo, type Fixture } from './fixture.js';
 
 /** Starts workers that note each input and take `durationMs`. */
 function record(f: Fixture, { workers = 1, parallel = 1, durationMs = 0 } = {}): string[] {
@@ -299,6 +299,27 @@ describe('the cost of a task', () => {
       expect(requests).toBeLessThanOrEqual(4);
       expect(keys).toBeLessThanOrEqual(10.5);
     }
+  });
+
+  test('small groups that were ready before the worker need no range each, and lose no task', async () => {
+    await using f = await setUp();
+    // One group crosses the end of the search's first page, and one has more tasks than the dispatcher keeps.
+    const tasks = upTo(100).flatMap((at) => inGroup(at === 90 ? 200 : 3, `${100 + at}`));
+    await startAll(f, tasks);
+    let rangeCount = 0;
+    const jobs = f.open('worker', (kv) =>
+      overriding(kv, {
+        txn(transaction, options) {
+          rangeCount += JSON.stringify(transaction).split('"start":"jobs/q/g/').length - 1;
+          return kv.txn(transaction, options);
+        },
+      }),
+    );
+    const order: string[] = [];
+    jobs.work((input) => void order.push(input), { parallel: 16 });
+    await f.c.waitFor(() => order.length === tasks.length);
+    expect([order.toSorted(), f.errors]).toEqual([tasks.map(([input]) => input), []]);
+    expect(rangeCount).toBe(2);
   });
 
   test('a queue without groups and priorities has none of their keys', async () => {

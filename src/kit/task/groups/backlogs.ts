@@ -13,6 +13,8 @@ const tasksPerBacklogMin = 4;
 const tasksPerBacklogMax = 512;
 /** A transaction has at most 256 ranges. */
 const backlogsPerReadMax = 250;
+/** After a page with fewer groups, the search reads only keys, because most of the values would be dropped. */
+const groupsPerPageWithValuesMin = 16;
 
 export interface Backlog {
   /** '' for the tasks that have only a priority. */
@@ -28,6 +30,15 @@ export interface BacklogRead {
   readonly range: { readonly start: string; readonly end: string; readonly limit: number };
 }
 
+export interface GroupSearch {
+  readonly start: string;
+  readonly end: string;
+  readonly keysOnly: boolean;
+}
+
+/** Returns `undefined` for a task to leave out. */
+type TaskParser = (entry: Entry) => ClaimableTask | undefined;
+
 export class Backlogs {
   /** The groups in the order of their next turns, without those that wait for their limits. */
   readonly turnOrder = new Set<Backlog>();
@@ -37,6 +48,7 @@ export class Backlogs {
   #searchFrom: string | undefined;
   /** A group that has tasks was left out, so the search must begin again. */
   #hasOverflowed = false;
+  #searchesKeysOnly = false;
 
   /** `groups` are those that probably have tasks, in the order of their turns. */
   constructor(layout: TaskKeys, groups: readonly string[]) {
@@ -50,19 +62,33 @@ export class Backlogs {
   }
 
   /** The range in which to look for further groups, if any. */
-  get nextSearch(): { start: string; end: string } | undefined {
+  get nextSearch(): GroupSearch | undefined {
     if (this.#searchFrom === undefined && this.#hasOverflowed)
       [this.#searchFrom, this.#hasOverflowed] = [this.#layout.backlogsPrefix, false];
     if (this.#searchFrom === undefined || this.#isFull) return undefined;
-    return { start: this.#searchFrom, end: prefixRangeEnd(this.#layout.backlogsPrefix) };
+    const end = prefixRangeEnd(this.#layout.backlogsPrefix);
+    return { start: this.#searchFrom, end, keysOnly: this.#searchesKeysOnly };
   }
 
-  /** Adds the first keys of `nextSearch`. The next one skips the rest of the last group. */
-  addSearchResult(entries: readonly Entry[], hasMore: boolean): void {
-    let group = '';
-    for (const { keyText } of entries) this.#track((group = this.#layout.groupOfBacklogKey(keyText)));
-    const afterLast = entries.at(-1)?.keyText.includes('\0') === true ? '\x01' : '\0';
-    this.#searchFrom = hasMore ? this.#layout.backlogsPrefix + group + afterLast : undefined;
+  /**
+   * Adds the first entries of `nextSearch`. Their values save each small group a range of its own, which costs the node
+   * far more. The next search skips the rest of the last group.
+   */
+  addSearchResult(entries: readonly Entry[], hasMore: boolean, parse: TaskParser): void {
+    const entriesByGroup = Map.groupBy(entries, ({ keyText }) => this.#layout.groupOfBacklogKey(keyText));
+    const lastKey = entries.at(-1)?.keyText ?? '';
+    const lastGroup = this.#layout.groupOfBacklogKey(lastKey);
+    for (const group of entriesByGroup.keys()) this.#track(group);
+    for (const [group, found] of this.#searchesKeysOnly ? [] : entriesByGroup) {
+      const [backlog, prefix] = [this.get(group), this.#layout.backlogPrefix(group)];
+      if (backlog?.unreadFrom !== prefix) continue;
+      const head = found.filter(({ keyText }) => keyText.startsWith(prefix)).slice(0, this.#tasksPerBacklog);
+      const isWhole = head.length === found.length && !(hasMore && group === lastGroup);
+      if (head.length > 0) this.#append(backlog, head, isWhole, parse);
+    }
+    this.#searchesKeysOnly = entriesByGroup.size < groupsPerPageWithValuesMin;
+    const afterLast = lastKey.includes('\0') ? '\x01' : '\0';
+    this.#searchFrom = hasMore ? this.#layout.backlogsPrefix + lastGroup + afterLast : undefined;
   }
 
   add(task: ClaimableTask): void {
@@ -121,14 +147,13 @@ export class Backlogs {
     });
   }
 
-  /** `parse` returns `undefined` for a task to leave out. */
-  addPage(
-    { backlog, range }: BacklogRead,
-    entries: readonly Entry[],
-    parse: (entry: Entry) => ClaimableTask | undefined,
-  ): void {
+  addPage({ backlog, range }: BacklogRead, entries: readonly Entry[], parse: TaskParser): void {
+    this.#append(backlog, entries, entries.length < range.limit, parse);
+  }
+
+  #append(backlog: Backlog, entries: readonly Entry[], isEnd: boolean, parse: TaskParser): void {
     backlog.tasks.push(...entries.flatMap((entry) => parse(entry) ?? []));
-    backlog.unreadFrom = entries.length < range.limit ? undefined : `${entries.at(-1)?.keyText}\0`;
+    backlog.unreadFrom = isEnd ? undefined : `${entries.at(-1)?.keyText}\0`;
     this.#forgetIfEmpty(backlog);
   }
 

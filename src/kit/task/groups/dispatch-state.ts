@@ -91,8 +91,10 @@ export class DispatchState {
     for (let pages = 0; pages < searchPagesMax; pages++) {
       const range = this.backlogs.nextSearch;
       if (range === undefined) return false;
-      const entries = await this.#host.queue.kv.range({ ...range, keysOnly: true, limit: searchPageSize }).all();
-      this.backlogs.addSearchResult(entries, entries.length === searchPageSize);
+      const page = this.#host.queue.kv.range({ ...range, limit: searchPageSize }).all();
+      await this.#holdEventsDuring(
+        page.then((entries) => this.backlogs.addSearchResult(entries, entries.length === searchPageSize, this.#parse)),
+      );
     }
     return true;
   }
@@ -103,8 +105,7 @@ export class DispatchState {
     const done = this.#host.queue.kv.txn({ success: reads.map(({ range }) => ({ range })) }).then(({ results }) => {
       reads.forEach((read, at) => this.backlogs.addPage(read, results[at]?.entries ?? [], this.#parse));
     });
-    this.#pendingRead = done.catch(() => undefined).then(() => (this.#pendingRead = undefined));
-    await done.catch((error: unknown) => {
+    await this.#holdEventsDuring(done).catch((error: unknown) => {
       if (!KvorumError.is(error, 'TOO_LARGE') || this.#tasksPerRead === 1) throw error;
       this.#tasksPerRead >>= 1;
     });
@@ -122,6 +123,11 @@ export class DispatchState {
     if (this.#host.workers.candidatesFor(queueEntry).length > 0) return true;
     this.#groupsWithUnfitTasks.add(queueEntry.group ?? '');
     return false;
+  }
+
+  async #holdEventsDuring(read: Promise<void>): Promise<void> {
+    await (this.#pendingRead = read.catch(() => undefined).then(() => (this.#pendingRead = undefined)));
+    return read;
   }
 
   #apply({ keyText: key, entry }: WatchEvent, nowMs: number): void {
