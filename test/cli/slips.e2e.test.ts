@@ -130,6 +130,7 @@ test('no command writes a key after the lock of KVORUM_GUARD is lost', async () 
   await kv.put('g/leased', '', { lease });
   const queue = task(kv, 'g/q/', { input: z.string() });
   await queue.start('', { id: 'one' });
+  await queue.start('', { id: 'two', group: 'acme' });
   await queue.schedule('daily', { cron: '0 9 * * *', input: '' });
   const events = log(kv, 'g/log/', { Noted: z.string() });
   await events.publish({ type: 'Noted', data: '' });
@@ -146,6 +147,7 @@ test('no command writes a key after the lock of KVORUM_GUARD is lost', async () 
     `txn ${fileWith('put.json', { success: [{ put: 'g/a', value: 3 }] })}`,
     ...[imported, `undo ${second}`, `revert --prefix g/ --from ${first} --to ${second} --yes`],
     ...['cancel g/q/ one', 'discard g/q/ one --force', 'send g/q/ one go', 'pause g/q/'].map((rest) => `task ${rest}`),
+    'task purge g/q/ --group acme --force',
     ...['task limit g/q/ --running 1', 'task unschedule g/q/ daily', 'log retention g/log/ 90d --yes'],
   ]) {
     const error = { code: 'GUARD_FAILED', message: expect.not.stringContaining('guard: null') as string };

@@ -106,7 +106,7 @@ describe('README', () => {
     expect(names.join()).toBe(
       'put,get,delete,range,count,ttl,txn,history,diff,undo,revision-at,compact,revert,watch,lease list,lease grant,' +
         'lease keep,lease revoke,lease keys,lock,elect,kit overview,log events,log followers,log skip,log forget,log retention,log trim,log untrim,log discard-partial,' +
-        'task list,task workers,task show,task retry,task cancel,task discard,task retry-dead,task discard-dead,' +
+        'task list,task workers,task show,task cancel,task purge,task retry,task discard,task retry-dead,task discard-dead,' +
         'task send,task limit,task pause,task resume,task schedules,task unschedule,' +
         'service list,migration status,status,doctor,top,du,console,member list,member promote,' +
         'member replace,member remove,member transfer,member move,member check-rollout,upgrade,raise-revision,scrub,backup save,export,import,mirror,' +

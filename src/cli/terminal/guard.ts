@@ -14,9 +14,8 @@ import { fullCommandName } from './typed-line.js';
 const keyWritingCommands = [
   ...['put', 'delete', 'ttl', 'txn', 'undo', 'revert', 'import', 'lease revoke'],
   ...['skip', 'forget', 'retention', 'trim', 'untrim', 'discard-partial'].map((name) => `log ${name}`),
-  ...['retry', 'cancel', 'discard', 'retry-dead', 'discard-dead', 'send', 'limit', 'pause', 'resume', 'unschedule'].map(
-    (name) => `task ${name}`,
-  ),
+  ...['retry', 'cancel', 'purge', 'discard', 'retry-dead', 'discard-dead'].map((name) => `task ${name}`),
+  ...['send', 'limit', 'pause', 'resume', 'unschedule'].map((name) => `task ${name}`),
 ];
 
 /** These write keys of their own at full speed, and a guard would change what they measure. */
