@@ -116,6 +116,7 @@ const table: readonly (readonly [string, string, readonly User[], number])[] = [
   ['POST /v1/kit/task', 'POST /kit/task {"prefix":"a/tasks/","id":"1","action":"retry"}', readers, 409],
   ['GET /v1/kit/dead-letters', 'GET /kit/dead-letters?prefix=a/tasks/', readers, 200],
   ['POST /v1/kit/dead-letters', 'POST /kit/dead-letters {"prefix":"a/tasks/","action":"retry"}', readers, 200],
+  ['POST /v1/kit/group', 'POST /kit/group {"prefix":"a/tasks/","group":"g","action":"cancel"}', readers, 200],
   ['GET /v1/kit/services', 'GET /kit/services?prefix=a/', readers, 200],
   ['GET /v1/kit', 'GET /kit?start=a/&end=a0', readers, 200],
   // These two report a prefix that the user may not read in their response.

@@ -19,6 +19,8 @@ describe('a queue', () => {
           await job.done();
         }
       });
+      // A job that is reserved for a worker which is still starting would be overtaken.
+      await cluster.waitFor(async () => (await kv.count({ prefix: 'mail/waiting/' })) === workers.length);
       await using queue = kv.queue('mail');
       for (let i = 0; i < 20; i++) await queue.push(`${i}`);
       await Promise.all(working);

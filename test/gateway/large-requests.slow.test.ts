@@ -2,6 +2,7 @@
 
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { kvLimits } from '../../src/kv/commands.js';
+import { KeyIndex } from '../../src/kv/key-index/key-index.js';
 import { anonymousPrincipal } from '../../src/server/api/caller.js';
 import { followerOf } from './backends.js';
 import { EtcdNode, statusOf, type Given } from './etcd/harness.js';
@@ -119,6 +120,8 @@ describe('a range delete', () => {
 
   test('is counted only up to the limit', async () => {
     await fill('g', 9_000);
+    // The key index would give the whole count without a scan.
+    vi.spyOn(KeyIndex.prototype, 'countedPart').mockImplementation(({ start }) => ({ start, end: start, count: 0 }));
     const query = { kind: 'count', start: 'g/', end: 'g0', scanLimits: { countMax: 10 } } as const;
     const { count } = await node.backend.query(query, { principal: anonymousPrincipal });
     expect([count > 10, count < 9_000]).toEqual([true, true]);

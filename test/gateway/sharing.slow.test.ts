@@ -1,7 +1,8 @@
 // On slow links, a bulk writer delays neither the renewals nor the small writes of another connection to the same follower.
 
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { RemoteOrigin } from '../../src/base/env.js';
+import { ShortPages } from '../../src/server/api/short-pages.js';
 import { followerOf } from './backends.js';
 import { EtcdNode } from './etcd/harness.js';
 import { HttpCaller } from './http/caller.js';
@@ -54,6 +55,9 @@ test('the connections of one principal share the lease behind a TTL', async () =
 });
 
 test('a range does not wait for the ranges of another connection', async () => {
+  // Within their budget, all of these pages would be served in one tick.
+  const noBudget = vi.spyOn(ShortPages.prototype, 'hasBudget', 'get').mockReturnValue(false);
+  onTestFinished(() => noBudget.mockRestore());
   const range = (connection: RemoteOrigin) => etcd.call('KV.Range', { key: 'a', range_end: 'z' }, { connection });
   const busy = newConnection();
   let doneCount = 0;

@@ -97,7 +97,9 @@ describe('a core', () => {
 });
 
 it('a hand-over for a store that is slow without any fault is no unnecessary election', () => {
-  const { violations, trace } = runSimulation({ ...planOf(790_386), seed: 5 });
+  const plan = planOf(790_386);
+  // The key index would spare the leader its slow reads.
+  const { violations, trace } = runSimulation({ ...plan, seed: 5, knobs: { ...plan.knobs, cacheBytesMax: 1 } });
   expect(violations).toEqual([]);
   expect(JSON.stringify(trace)).toContain('handsOverForStore');
 });

@@ -96,7 +96,9 @@ export class AvailabilityChecker {
       // This call is a series of requests, and starts again whenever its revision is compacted.
       if (call.kind === 'transaction' && call.readsFirst) continue;
       const waitMs = Math.floor((returnedUs - calledUs) / 1_000);
-      if (waitMs <= waitMsMax && result?.kind !== 'failed') continue;
+      // A bound has refused it, which checkers/transactions/bounds.ts verifies.
+      const isRefused = call.kind === 'transaction' && result?.kind === 'failed' && result.code === 'CONFLICT';
+      if (waitMs <= waitMsMax && (result?.kind !== 'failed' || isRefused)) continue;
       const end = result?.kind === 'failed' ? `, and failed with ${result.code}` : '';
       violations.add('steadiness', client, `the request at ${calledUs / 1_000} ms waited for ${waitMs} ms${end}`);
       return;

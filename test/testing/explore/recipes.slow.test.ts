@@ -7,6 +7,7 @@ import ts from 'typescript';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
 import { KvorumError, type Kvorum, type Lock } from '../../../src/client/index.js';
+import { rateLimiter } from '../../../src/kit/index.js';
 import type { ExploreWorld } from '../../../src/testing/index.js';
 import { fastify, keysAndLocks, serverless } from '../../e2e/recipe-sources.js';
 import { isFullRun } from '../../iterations.js';
@@ -20,11 +21,11 @@ function toService<Service>(source: string, exported: string): (kv: Kvorum) => P
     .replace(/^(import|const kv =|process\.once|await|console\.log|for|const (\[highest\]|january)) ?.*$/gm, '')
     .replace(/^export /gm, '');
   const code = ts.transpile(body, { target: ts.ScriptTarget.ES2022 });
-  const parameters = 'kv, Fastify, KvorumError, z, randomUUID';
+  const parameters = 'kv, Fastify, KvorumError, z, rateLimiter, randomUUID';
   const start = runInThisContext(`async (${parameters}) => { ${code}; return ${exported}; }`, 'recipe.js') as (
     ...given: unknown[]
   ) => Promise<Service>;
-  return (kv) => start(kv, Fastify, KvorumError, z, () => randomUUID());
+  return (kv) => start(kv, Fastify, KvorumError, z, rateLimiter, () => randomUUID());
 }
 
 const startWeb = toService<{ app: FastifyInstance; codes: { issue(user: string): Promise<string> } }>(
