@@ -16,6 +16,8 @@ export interface Setting {
   readonly unit: 'ms' | 'bytes' | 'count';
   /** The description in the generated settings table. */
   readonly description: string;
+  /** Marks a setting that may change in any release. Only docs/internals/experimental.md lists it. */
+  readonly isExperimental?: true;
 }
 
 export type Settings = Readonly<Record<string, Setting>>;

@@ -42,6 +42,7 @@ export const raftSettings = {
     max: durationMsMax,
     unit: 'ms',
     description: 'lower bound of the random delay before a pre-vote when the link to the leader breaks',
+    isExperimental: true,
   },
   linkDownElectionMsMax: {
     default: 60,
@@ -49,6 +50,7 @@ export const raftSettings = {
     max: durationMsMax,
     unit: 'ms',
     description: 'upper bound of the random delay before a pre-vote when the link to the leader breaks',
+    isExperimental: true,
   },
   startElectionMsMin: {
     default: 200,
@@ -56,6 +58,7 @@ export const raftSettings = {
     max: durationMsMax,
     unit: 'ms',
     description: 'replaces `electionTimeoutMsMin`, if lower, for the first election timeout after a node starts',
+    isExperimental: true,
   },
   diskHungMs: {
     default: 5_000,
@@ -72,6 +75,7 @@ export const raftSettings = {
     max: 2 * mebibyte,
     unit: 'bytes',
     description: 'size of one AppendEntries message; a single entry may exceed it',
+    isExperimental: true,
   },
   /** The maximum is the most entries that a peer accepts in one message. */
   appendEntriesMax: {
@@ -80,6 +84,7 @@ export const raftSettings = {
     max: 10_000,
     unit: 'count',
     description: 'entries in one AppendEntries message',
+    isExperimental: true,
   },
   inFlightBytesMax: {
     default: 8 * mebibyte,
@@ -94,6 +99,7 @@ export const raftSettings = {
     max: 65_536,
     unit: 'count',
     description: 'unacknowledged AppendEntries messages in flight to one follower',
+    isExperimental: true,
   },
   uncommittedBytesMax: {
     default: 64 * mebibyte,
@@ -101,6 +107,7 @@ export const raftSettings = {
     max: gibibyte,
     unit: 'bytes',
     description: 'size of a leader’s uncommitted entries; further writes are rejected',
+    isExperimental: true,
   },
   applyBytesMax: {
     default: 4 * mebibyte,
@@ -108,6 +115,7 @@ export const raftSettings = {
     max: gibibyte,
     unit: 'bytes',
     description: 'size of the entries handed to the state machine and not yet applied',
+    isExperimental: true,
   },
   entryCacheBytesMax: {
     default: 32 * mebibyte,
@@ -122,6 +130,7 @@ export const raftSettings = {
     max: 1_000_000,
     unit: 'count',
     description: 'pending ReadIndex requests on one node, including those from followers; further ones are rejected',
+    isExperimental: true,
   },
 } as const satisfies Settings;
 

@@ -67,9 +67,8 @@ export const topicsByEntryPoint: Readonly<Record<string, readonly Topic[]>> = {
     topic(
       'Check a history',
       'checkLinearizability',
-      /^check|History|^(FinalState|Finding|SearchLimits|Linearizability)/,
+      /^check|History|^(FinalState|Finding|SearchLimits|Linearizability|InvariantId)/,
     ),
-    topic('Simulate a cluster', 'runSimulation', /plan|^(Shrink|Simulation|Violation|InvariantId)/i),
   ],
 };
 

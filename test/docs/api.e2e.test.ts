@@ -3,13 +3,28 @@
 import { expect, test } from 'vitest';
 import { defaultClientLimits } from '../../src/client/engine/limits.js';
 import { optionNames } from '../../src/client/options.js';
-import { apiPageOf, entryPoints } from './api.js';
+import { apiPageOf, entryPoints, experimentalExports, experimentalSections } from './api.js';
 import { code, expectSections, root } from './markdown.js';
+import { settingsTable, tuningSettings } from './settings-table.js';
 
 const pages = entryPoints.map((entry) => ({ ...entry, text: apiPageOf(entry) }));
 
 test.each(pages)('the API page of $name matches its declarations', async ({ page, text }) => {
   await expect(text).toMatchFileSnapshot(`${root}docs/reference/${page}`, 'run `npm run docs` to update the page');
+});
+
+test('the page for maintainers has the experimental settings and exports', async () => {
+  await expectSections('internals/experimental.md', {
+    settings: settingsTable(tuningSettings.filter(({ isExperimental }) => isExperimental)),
+    exports: experimentalSections(),
+  });
+});
+
+test('the API pages name no experimental export, so no stable declaration needs one', () => {
+  const shown = pages.flatMap(({ text }) => text.match(/```[^]*?```|`[^`]+`/g) ?? []).join();
+  const names = experimentalExports.map(({ name }) => name);
+  expect(names).toContain('runSimulation');
+  expect(names.filter((name) => new RegExp(`\\b${name}\\b`).test(shown))).toEqual([]);
 });
 
 test('the index links the API page of every entry point', async () => {

@@ -56,6 +56,14 @@ const homes = new Map(
   entryPoints.toReversed().flatMap((entry) => exportsOf(entry).map(([, symbol]) => [symbol, entry] as const)),
 );
 
+const isExperimental = (symbol: ts.Symbol): boolean =>
+  symbol.getJsDocTags(checker).some(({ name }) => name === 'experimental');
+
+/** The exports with the tag `@experimental`, which may change in any release. */
+export const experimentalExports = entryPoints.flatMap((entry) =>
+  exportsOf(entry).flatMap(([name, symbol]) => (isExperimental(symbol) ? { entry, name, symbol } : [])),
+);
+
 /** Type aliases that the package does not export, with what they stand for. */
 const internalAliases: Readonly<Record<string, string>> = {
   Revision: 'number',
@@ -75,6 +83,7 @@ const summaryOf = (symbol: ts.Symbol): string => ts.displayPartsToString(symbol.
 
 function commentOf(symbol: ts.Symbol): string {
   const tags = symbol.getJsDocTags(checker).map(({ name, text }) => {
+    if (name === 'experimental') return '';
     const content = ts.displayPartsToString(text).trim();
     return name === 'example' ? content : `*@${name}* ${content}`;
   });
@@ -154,7 +163,7 @@ function sectionOf(name: string, symbol: ts.Symbol, entry: EntryPoint): string {
 }
 
 export function apiPageOf(entry: EntryPoint): string {
-  const exported = new Map(exportsOf(entry));
+  const exported = new Map(exportsOf(entry).filter(([, symbol]) => !isExperimental(symbol)));
   const topics = groupByTopic(entry.name, [...exported.keys()]);
   return `${paragraphs([
     `# API of ${code(entry.name)}`,
@@ -167,4 +176,8 @@ export function apiPageOf(entry: EntryPoint): string {
       ...names.map((name) => sectionOf(name, exported.get(name)!, entry)),
     ]),
   ])}\n`;
+}
+
+export function experimentalSections(): string {
+  return paragraphs(experimentalExports.map(({ name, symbol, entry }) => sectionOf(name, symbol, entry)));
 }

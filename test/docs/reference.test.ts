@@ -3,46 +3,23 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { errorCodes } from '../../src/base/errors.js';
-import type { Setting } from '../../src/base/settings.js';
-import { nodeSettings } from '../../src/server/config/node-config.js';
 import { metrics } from '../../src/server/observability/metrics.js';
 import { clusterFileFields, type ClusterFileField } from '../cluster-file-fields.js';
 import { logEventRows } from './log-events.js';
 import { code, expectSections, root, table } from './markdown.js';
 import { settingComment } from './setting-comments.js';
-
-function formatNumber(value: number, unit: Setting['unit']): string {
-  if (unit === 'ms') return `${value.toLocaleString('en')} ms`;
-  if (unit === 'count') return value.toLocaleString('en');
-  const units = ['bytes', 'KiB', 'MiB', 'GiB'];
-  let power = 0;
-  let rest = value;
-  for (; rest > 0 && power < units.length - 1 && rest % 1_024 === 0; power++) rest /= 1_024;
-  return `${rest.toLocaleString('en')} ${units[power] ?? ''}`;
-}
-
-function settingRow(name: string, { default: preset, min, max, unit, description: message }: Setting): string[] {
-  const lowest = formatNumber(min, unit);
-  const bounds = max === Number.MAX_SAFE_INTEGER ? `at least ${lowest}` : `${lowest} to ${formatNumber(max, unit)}`;
-  return [code(name), formatNumber(preset, unit), bounds, message];
-}
+import { settingsTable, tuningSettings } from './settings-table.js';
 
 function fieldRow({ path, isRequired, types, choices }: ClusterFileField): string[] {
   const type = types.join(' or ') + (choices.length > 0 ? `: ${choices.map(code).join(', ')}` : '');
   return [code(path), type, settingComment(path) + (isRequired ? ' Required.' : '')];
 }
 
-test('the settings page lists every field of the cluster file', async () => {
-  const tuning = new Map<string, Setting>(
-    Object.entries(nodeSettings).flatMap(([group, settings]) =>
-      Object.entries<Setting>(settings).map(([name, setting]) => [`${group}.${name}`, setting] as const),
-    ),
-  );
-  const tuningRows = [...tuning].map(([path, setting]) => settingRow(path, setting));
-  const otherFields = clusterFileFields().filter(({ path }) => !tuning.has(path));
+test('the settings page lists every stable field of the cluster file', async () => {
+  const otherFields = clusterFileFields().filter((field) => !tuningSettings.some(({ path }) => path === field.path));
   await expectSections('reference/settings.md', {
     fields: table(['setting', 'type', 'description'], otherFields.map(fieldRow)),
-    settings: table(['setting', 'default', 'bounds', 'description'], tuningRows),
+    settings: settingsTable(tuningSettings.filter(({ isExperimental }) => !isExperimental)),
   });
 });
 

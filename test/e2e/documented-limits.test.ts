@@ -341,11 +341,14 @@ describe('the cluster file', () => {
     'wal.quotaBytes': { segmentBytes: 65_536 },
   };
   const rows = rowsOf('settings.md', '<!-- fields:');
-  const settings = rowsOf('settings.md', '<!-- settings:').flatMap(([cell = '', , bounds = '']) => {
-    const [min, max] = numbersOf(bounds);
-    const name = cell.replaceAll('`', '');
-    return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
-  });
+  const experimental = rowsOf('../internals/experimental.md').filter(([cell = '']) => /^`\w+\.\w+`$/.test(cell));
+  const settings = [...rowsOf('settings.md', '<!-- settings:'), ...experimental].flatMap(
+    ([cell = '', , bounds = '']) => {
+      const [min, max] = numbersOf(bounds);
+      const name = cell.replaceAll('`', '');
+      return [{ name, bound: min, step: -1 }, ...(max === undefined ? [] : [{ name, bound: max, step: 1 }])];
+    },
+  );
 
   test('has its settings on the page', () => expect(settings.length).toBeGreaterThan(60));
 

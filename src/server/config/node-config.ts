@@ -131,6 +131,7 @@ const storeSettings = {
     max: durationMsMax,
     unit: 'ms',
     description: 'longest time that applied state waits before it is flushed to the store',
+    isExperimental: true,
   },
   cacheBytesMax: {
     default: 48 * mebibyte,
@@ -196,6 +197,7 @@ const snapshotSettings = {
     max: mebibyte,
     unit: 'bytes',
     description: 'size of one chunk of a snapshot transfer',
+    isExperimental: true,
   },
 } as const satisfies Settings;
 

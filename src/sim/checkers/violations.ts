@@ -60,7 +60,11 @@ export type InvariantId =
   | 'twoHistories'
   | 'exception';
 
-/** An invariant violation that a simulation found. */
+/**
+ * An invariant violation that a simulation found.
+ *
+ * @experimental
+ */
 export interface Violation {
   readonly id: InvariantId;
   /** Microseconds of virtual time. */

@@ -237,6 +237,7 @@ const planFields: FieldValidators<Plan> = {
  * Parses and validates a plan file. Throws INVALID_ARGUMENT with the path and the reason, for example
  * `faults[3].untilMs is missing`.
  *
+ * @experimental
  * @example
  * ```ts
  * import { readFileSync } from 'node:fs';
@@ -273,6 +274,7 @@ export function readPlan(planText: string): Plan {
 /**
  * Serializes a plan as JSON, with one machine, client, operation or fault per line for easy editing.
  *
+ * @experimental
  * @example
  * ```ts
  * import { planOf, writePlan } from 'kvorum/testing';

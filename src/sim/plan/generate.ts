@@ -19,7 +19,11 @@ import type { NetworkConditions } from '../world/network/routes.js';
 import type { LinkMode } from '../world/network/connection.js';
 import type { DiskTimes } from '../world/disk/disk.js';
 
-/** Options of `planOf`, which fix parts of the plan instead of drawing them from the seed. */
+/**
+ * Options of `planOf`, which fix parts of the plan instead of drawing them from the seed.
+ *
+ * @experimental
+ */
 export interface PlanOptions {
   /**
    * The length of the fault phase in virtual milliseconds. Default: usually 20 s, sometimes 60 s or 300 s.
@@ -52,6 +56,7 @@ const forcedLeaderSafetyPhaseMsMin = 5_000;
 /**
  * Generates the plan for a seed. The same seed and options give the same plan.
  *
+ * @experimental
  * @example
  * ```ts
  * import { planOf } from 'kvorum/testing';

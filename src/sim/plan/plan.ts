@@ -161,6 +161,8 @@ export interface LeaseholderPlan {
 /**
  * The complete input of a simulation: machines, clients, operations and faults. The same plan gives the same
  * run.
+ *
+ * @experimental
  */
 export interface Plan {
   readonly formatVersion: 1;

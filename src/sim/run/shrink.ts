@@ -13,7 +13,11 @@ import type { Plan } from '../plan/plan.js';
 import { truncatePlan, simplifications, withoutClient, withoutMachine } from '../plan/shrink-steps.js';
 import { runSimulation } from './simulator.js';
 
-/** The progress that `shrinkPlan` reports to `onProgress`. */
+/**
+ * The progress that `shrinkPlan` reports to `onProgress`.
+ *
+ * @experimental
+ */
 export interface ShrinkProgress {
   /** What is being tried, for a progress line. */
   readonly phase: string;
@@ -24,7 +28,11 @@ export interface ShrinkProgress {
   readonly operations: number;
 }
 
-/** Options of `shrinkPlan`. */
+/**
+ * Options of `shrinkPlan`.
+ *
+ * @experimental
+ */
 export interface ShrinkOptions {
   /** Returns a plan's first violation, if any. Default: run it with `runSimulation`. */
   readonly check?: (plan: Plan) => Violation | undefined;
@@ -35,7 +43,11 @@ export interface ShrinkOptions {
   readonly onProgress?: (progress: ShrinkProgress) => void;
 }
 
-/** The result of `shrinkPlan`: the smallest failing plan that it found. */
+/**
+ * The result of `shrinkPlan`: the smallest failing plan that it found.
+ *
+ * @experimental
+ */
 export interface ShrinkResult {
   /** Violates the same invariant as the original plan, and is no larger. */
   readonly plan: Plan;
@@ -61,6 +73,7 @@ export function planSize({ faults, operations }: Plan): number {
  * Returns the smallest plan found that violates the same invariant. Throws INVALID_ARGUMENT if the given plan
  * passes.
  *
+ * @experimental
  * @example
  * ```ts
  * import { planOf, runSimulation, shrinkPlan } from 'kvorum/testing';

@@ -31,7 +31,11 @@ import { WatcherRunner } from './watches.js';
 import { firstClientOrdinal, World } from './world.js';
 import { virtualClusterName } from '../world/network/network.js';
 
-/** The result of `runSimulation`. The run passed if `violations` is empty. */
+/**
+ * The result of `runSimulation`. The run passed if `violations` is empty.
+ *
+ * @experimental
+ */
 export interface SimulationResult {
   readonly seed: number;
   /** A hash of all events and the final state, as 16 hexadecimal digits. Equal plans give equal hashes. */
@@ -45,7 +49,11 @@ export interface SimulationResult {
   readonly trace: readonly string[];
 }
 
-/** Options of `runSimulation`. */
+/**
+ * Options of `runSimulation`.
+ *
+ * @experimental
+ */
 export interface SimulationOptions {
   /**
    * `words` (the default) keeps the most recent significant events. `full` keeps everything, including
@@ -59,6 +67,7 @@ export interface SimulationOptions {
 /**
  * Runs the plan to its end, or to the first invariant violation.
  *
+ * @experimental
  * @example
  * ```ts
  * import { planOf, runSimulation } from 'kvorum/testing';
