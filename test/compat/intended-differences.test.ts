@@ -1,5 +1,6 @@
 // A difference from the previous release passes only if it is listed below an upgrade step.
 
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { findSurprises, parseIntended } from './intended-differences.js';
 
@@ -24,4 +25,11 @@ test.each([
   ['Write b.\ntypes: a', '"Write b." is neither'],
 ])('the list %j is refused', (text, message) => {
   expect(() => parseIntended(text)).toThrow(message);
+});
+
+test('every listed upgrade step is a row of the changelog', () => {
+  const read = (path: string): string => readFileSync(new URL(path, import.meta.url), 'utf8');
+  const changelog = read('../../CHANGELOG.md');
+  const steps = read('intended-differences.txt').match(/^(?!None:)[^#\s].*/gm) ?? [];
+  expect(steps.filter((step) => !changelog.includes(`| ${step} |`))).toEqual([]);
 });
