@@ -130,8 +130,6 @@ test('the examples of docs/guides/locks.md run with the expected output', async 
     'TIMEOUT true',
     'true',
     '10.0.0.7:8080 true',
-    'to Ada',
-    'TIMEOUT',
     'both have arrived',
   ]);
 });
@@ -142,15 +140,12 @@ describe('docs/guides/client.md', () => {
       'Ada true',
       'Grace 3',
       'users/41 users/42',
-      '2',
       'conflict, current value: Ada',
       'Ada',
-      '3',
       '1 1',
       'undefined',
       '{"left":9,"orders":["order-7"]}',
       'FUTURE_REVISION none false',
-      'Hello Ada Hello guest',
     ]);
   });
 });

@@ -36,7 +36,7 @@ test('a session and a code end on time although an outage has kept their keys', 
   expect([await sessions.load('1'), await codes.redeem(unused)]).toEqual([undefined, undefined]);
 });
 
-test('a session that is used outlives the longest TTL', async () => {
+test('a session that is used outlives its first TTL', async () => {
   await using cluster = await testCluster({ nodes: 1 });
   const { sessions } = loadRecipes(cluster, 90 * 86_400_000);
   await sessions.save('1', 'ada');

@@ -10,7 +10,7 @@ import { connect, type KvorumClient } from '../../src/client/index.js';
 import { loadClusterFile, startServer, type RunningServer } from '../../src/embedded/index.js';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
-import { blocksOf, readPage } from './doc-examples.js';
+import { blocksOf, readPage, sectionOf } from './doc-examples.js';
 import { cleanUpAll, onCleanup, runCommand, startCommand, temporaryDirectory, untilPrints } from './processes.js';
 
 const directory = temporaryDirectory();
@@ -83,7 +83,7 @@ afterAll(cleanUpAll);
 test('the commands of the guide print what their comments say', async () => {
   const page = readPage('guides/access.md');
   const file = join(directory, 'access.yaml');
-  writeFileSync(file, blocksOf(page, 'yaml').join(''));
+  writeFileSync(file, blocksOf(sectionOf(page, 'Keep users and roles in a file'), 'yaml').join(''));
   const lines = blocksOf(page, 'sh').join('').trim().split('\n');
   for (const line of lines) {
     const [text = '', comment = ''] = line.split('  # ');

@@ -2,9 +2,9 @@
 
 import { blocksOf, readPage } from './doc-examples.js';
 
-export const [keysAndLocks = '', fastify = '', nest = '', nextRoute = '', serverless = ''] = readPage(
+export const [keysAndLocks = '', fastify = '', express = '', nest = '', nextRoute = '', serverless = ''] = readPage(
   'guides/recipes.md',
 )
-  .split(/^## (?:Fastify|NestJS|Next\.js|A serverless function)$/m)
+  .split(/^## (?:Fastify|Express|NestJS|Next\.js|A serverless function)$/m)
   .map((part) => blocksOf(part, 'ts').join('\n'));
 export const decorators = { experimentalDecorators: true };

@@ -1,17 +1,15 @@
-// Runs the programs of the recipes page and of the Express page against a real node.
+// Runs the programs of the recipes page against a real node.
 
 import ts from 'typescript';
 import { afterEach, expect, test } from 'vitest';
 import { freePorts } from '../ports.js';
 import { until, waitTimeoutMs } from '../waiting.js';
 import { compileErrorsOf } from './compile-examples.js';
-import { blocksOf, readPage, root } from './doc-examples.js';
+import { root } from './doc-examples.js';
 import { cleanUpAll, startProgram, startSingleNode, type RunningCommand } from './processes.js';
-import { fastify, keysAndLocks, nest, nextRoute, serverless, decorators } from './recipe-sources.js';
+import { express, fastify, keysAndLocks, nest, nextRoute, serverless, decorators } from './recipe-sources.js';
 
 afterEach(cleanUpAll);
-
-const express = blocksOf(readPage('guides/express.md'), 'ts').join('\n');
 
 /** Serves the route of Next.js and the serverless function too. Each has a scope and a client of its own. */
 const expressWithHandlers = `${express.replace('const app = express();', `$& app.get('/ready', (_, response) => response.end());`)}

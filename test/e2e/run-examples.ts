@@ -64,8 +64,6 @@ async function runProgram(program: string, addresses: readonly string[]): Promis
   const args = ['--input-type=module', '--eval', ts.transpile(withEndpoints(program, addresses), options)];
   const environment = { KVORUM_ENDPOINTS: addresses.join() };
   const { stdout, stderr, code } = await startProgram(process.execPath, args, { cwd: root, environment }).result;
-  // The event listeners in the client guide print these lines whenever a node responds late.
-  const events = /^(connected to n\d at \S+|disconnected from n\d: .*|no leader|the leader is n\d)\n/gm;
-  expect({ code, stderr: stderr.replace(events, '') }).toEqual({ code: 0, stderr: '' });
+  expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
   return stdout.trim().split('\n');
 }

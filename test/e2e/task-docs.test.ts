@@ -20,7 +20,6 @@ test('the examples of the guide to tasks print what their comments say', async (
     '2 2',
     'dead ada is not an address',
     '{"to":"ada"}',
-    'true',
     '50',
     'true false',
     '3',
@@ -37,8 +36,5 @@ test('the examples of the guide to sagas confirm and undo orders, and wait for a
     'captured,released 1',
     'approval',
     'book shipped,pen shipped',
-    'true',
-    'unreceived {"by":"grace"}',
-    'rejected {"by":7}',
   ]);
 });

@@ -1,4 +1,4 @@
-// Reads, lists and changes cursors. A cursor is the stored position of a follower, a named consumer of an
+// Reads, lists and changes cursors. A cursor is the stored position of a follower, a named reader of an
 // event log. Every change is a compare-and-swap. This file has no Node imports.
 
 import { KvorumError } from '../../base/errors.js';

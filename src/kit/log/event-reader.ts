@@ -1,4 +1,4 @@
-// Reads the next page of events for a follower (a consumer of an event log). At the same revision it reads
+// Reads the next page of events for a follower of an event log. At the same revision it reads
 // the follower's cursor and the log's floor, the last position that retention has deleted.
 
 import { KvorumError } from '../../base/errors.js';

@@ -1,4 +1,4 @@
-// The main loop of an event log consumer (a follower) while it is the active one. It reads a page of events,
+// The main loop of an event log's follower while it is the active one. It reads a page of events,
 // runs their handlers as one batch, and adapts the size of the next page. Its only durable state is the
 // cursor, its stored position in the log. The cursor is read with every page and compared by every commit.
 

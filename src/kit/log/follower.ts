@@ -1,4 +1,4 @@
-// Runs a follower, a named consumer of an event log, in one process. The follower registers its cursor (its
+// Runs a follower, a named reader of an event log, in one process. The follower registers its cursor (its
 // stored position), waits for its lock, handles events, and starts over after any error. The lock only
 // prevents duplicate work. Correctness comes from comparing the cursor in every commit.
 

@@ -1,4 +1,4 @@
-// Lists the events and the consumers (followers) of an event log without its schemas, for the command line
+// Lists the events and the followers of an event log without its schemas, for the command line
 // and other tools. This file has no Node imports.
 
 import type { CallOptions, Kvorum } from '../../client/index.js';

@@ -1,4 +1,4 @@
-// Validates the name, handlers and options of an event log consumer (follower), and bundles them as its
+// Validates the name, handlers and options of an event log's follower, and bundles them as its
 // settings.
 
 import { KvorumError } from '../../base/errors.js';

@@ -58,7 +58,7 @@ async function runTrimLoop(store: LogStore, logs: Map<string, boolean>): Promise
       if (outcome === 'unconfigured') await store.createSettingsIfMissing();
       if (outcome === 'empty' && logs.get(keys.prefix) === false) break;
     } catch (error) {
-      // A consumer may lack write permission on the log. It then stops, and leaves trimming to the
+      // A follower may lack write permission on the log. It then stops, and leaves trimming to the
       // publishers.
       if (KvorumError.is(error, 'DENIED')) break;
       // Requests time out when the cluster is busy, which is also when the log grows fastest.
@@ -113,7 +113,7 @@ async function beginRound(kv: Kvorum, keys: LogKeys, chain: TrimChain): Promise<
 }
 
 /**
- * Called for a new consumer (follower). Rewrites the settings key, which every trim compares, so that a trim
+ * Called for a new follower. Rewrites the settings key, which every trim compares, so that a trim
  * fails if it listed the cursors before the new one was created. This covers the trims that do not compare
  * the set of followers (`readFollowerProgress`), such as those of earlier releases.
  */

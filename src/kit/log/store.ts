@@ -18,7 +18,7 @@ export class LogStore {
   needsTrimming: boolean;
   #settingsReadAtMs: number;
   /**
-   * The pending first attempts to register the consumers (followers) that were started through this object.
+   * The pending first attempts to register the followers that were started through this object.
    */
   readonly #pendingRegistrations = new Set<Promise<unknown>>();
   #writableCheck: Promise<void> | undefined;

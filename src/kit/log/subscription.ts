@@ -1,5 +1,5 @@
 // Implements `log.on`, which handles each event of an event log as a durable task with retries. It runs a log
-// consumer (follower) that creates one task per event, and a worker that runs those tasks. The event is
+// follower that creates one task per event, and a worker that runs those tasks. The event is
 // copied into the task without being decoded. An invalid or failing event therefore delays only its own task
 // and later events of the same stream.
 

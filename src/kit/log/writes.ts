@@ -1,5 +1,5 @@
 // Writes events to an event log, alone or inside a transaction. An event gets its position at the commit, so
-// it can never appear before one that a consumer has already seen.
+// it can never appear before one that a follower has already seen.
 
 import { assertDefined } from '../../base/assert.js';
 import { KvorumError } from '../../base/errors.js';

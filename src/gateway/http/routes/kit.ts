@@ -319,7 +319,7 @@ export const kitRoutes: readonly Route[] = [
     body: { bytesMax: bodyBytesMax, schema: skipRequestSchema },
     responses: {
       200: doneResponse,
-      409: { description: 'The log consumer is not blocked by the event with this id.' },
+      409: { description: 'The follower is not blocked by the event with this id.' },
     },
     handle: (context) => withKitAdmin(context, (kit, kv) => kit.skipBlockedEvent(kv, context.jsonBody)),
   }),
