@@ -459,6 +459,19 @@ describe('ids and time', () => {
     expect([ids.length, new Set(ids).size, (await mails.list('ready').all()).length]).toEqual([4, 2, 2]);
   });
 
+  test('a handler starts its successor in its own queue, and a failed attempt does not fork the chain', async () => {
+    await using f = await setUp();
+    f.jobs.work(async (round, { tx, attempt }) => {
+      tx.increment('rounds');
+      if (round !== '3') await f.jobs.in(tx).start(`${Number(round) + 1}`, { at: f.kv.clock.wallMs() + 100 });
+      if (attempt === 1) boom();
+    });
+    await f.jobs.start('1');
+    await f.c.advance(30_000);
+    expect((await f.kv.get('rounds'))?.text()).toBe('3');
+    expect(await f.jobs.counts()).toMatchObject({ ended: 3, ready: 0, delayed: 0, dead: 0 });
+  });
+
   test('a timer can be moved until it has run, and a repeated start says that it changed nothing', async () => {
     await using f = await setUp();
     f.jobs.work((input) => (input === 'fails' ? Promise.reject(new Retry({ afterMs: 90_000 })) : f.c.now));
