@@ -14,11 +14,11 @@ const externalNames: ReadonlySet<string> = new Set(
     'async await catch finally instanceof new null this throw undefined using',
     'allowPartialTrustChain createConnection sendTrailers tracePromise',
     // Libraries
-    'generateMask hasMany paranoid_checks ws',
+    'aiohttp generateMask hasMany paranoid_checks ws',
     // Protocols and their specifications
     'canceled connection keyIdentifier lastApplied minReadySeconds oneof X509_supported_extension',
     // System calls and programs
-    'actionlint flock micromamba PIPE_BUF podman pread',
+    'actionlint flock fpath micromamba PIPE_BUF podman pread sudo',
     // Variables of the shell scripts
     'KVORUM_TEST_ENGINE KVORUM_TEST_IMAGES',
   ].flatMap((names) => names.split(' ')),
