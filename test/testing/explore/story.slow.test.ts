@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { task } from '../../../src/kit/index.js';
+import type { Kvorum } from '../../../src/client/index.js';
+import { log, once, task } from '../../../src/kit/index.js';
 import type { FaultKind, Scenario } from '../../../src/testing/index.js';
 import { failureOf, only, replayOf } from './searches.js';
 
@@ -97,6 +98,50 @@ test('a dead letter is shown, however many writes the run has', async () => {
     assert.ok(!(await world.kv.get('k')));
   });
   expect(message).toMatch(/give up task welcome as a dead letter[^]*less related lines are left out/);
+});
+
+const kitOf = (kv: Kvorum) => ({
+  mails: task(kv, 'mails/', { input: z.null() }),
+  requests: once(kv, 'requests/'),
+  events: log(kv, 'events/', { Joined: z.null() }),
+});
+
+test.each<[string, (kit: ReturnType<typeof kitOf>) => Promise<unknown>]>([
+  ['record welcome as cancelled in mails/', ({ mails }) => mails.purge({ group: 'acme' })],
+  ['remove schedule digest in mails/', ({ mails }) => mails.unschedule('digest')],
+  ['pause group acme in mails/', ({ mails }) => mails.pause({ group: 'acme' })],
+  ['remove the record of acme/r1 in requests/', ({ requests }) => requests.purge('acme/')],
+  ['erase events of stream acme in events/', ({ events }) => events.erase('acme')],
+])("the kit's write that says %j is shown, however many writes the run has", async (line, remove) => {
+  const { message } = await failureOf(async (world) => {
+    const call = world.service('mail', kitOf);
+    await call(async ({ mails, requests, events }) => {
+      await mails.start(null, { id: 'welcome', group: 'acme' });
+      await mails.schedule('digest', { cron: '0 1 * * *', input: null });
+      await requests('acme/r1', null, () => null);
+      await events.append('acme', [{ type: 'Joined', data: null }], { expected: 0 });
+    });
+    await call(remove);
+    for (let count = 1; count <= 40; count++) await world.kv.put('k', 'x'.repeat(count));
+    assert.ok(!(await world.kv.get('k')));
+  });
+  expect(message).toContain(line);
+  expect(message).toContain('less related lines are left out');
+});
+
+test('of many removals, the story shows the one whose record was missed later, and keeps other lines', async () => {
+  const names = ['ada', 'bob', 'cyd', 'dan', 'eve', 'fay', 'gus', 'hal'];
+  const { message } = await failureOf(async (world) => {
+    const call = world.service('bank', (kv) => once(kv, 'requests/'));
+    const pay = (name: string) => call((requests) => requests(`${name}/pay`, null, (tx) => tx.increment('paid')));
+    for (const name of names) await pay(name);
+    for (const name of names) await call((requests) => requests.purge(`${name}/`));
+    await pay('bob');
+    for (let count = 1; count <= 40; count++) await world.kv.put('k', 'x'.repeat(count));
+    assert.ok(!(await world.kv.get('k')));
+  });
+  const removed = [...message.matchAll(/remove the record of (\w+)/g)].map(([, name]) => name);
+  expect(removed).toEqual(['bob', 'gus', 'hal']);
 });
 
 /** The story's lines about a key that gets these values in turn. */

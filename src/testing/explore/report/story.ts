@@ -11,6 +11,7 @@ import { RequestWords } from '../requests/words.js';
 import { hasTakenEffect, type RecordedRequest, type RunEvent } from '../run/events.js';
 import type { RunOutcome } from '../run/run.js';
 import { describeFault } from './fault-words.js';
+import { findKitRemovals } from './kit-removals.js';
 import { chooseLines, type RankedLine } from './relevance.js';
 
 interface Line extends RankedLine {
@@ -23,11 +24,13 @@ interface Teller {
   readonly plan: RunPlan;
   readonly words: RequestWords;
   readonly replaced: ReplacedValues;
+  readonly kitRemovals: ReadonlySet<RecordedRequest>;
 }
 
 const textLengthMax = 150;
 const weights = {
   fault: 1_000,
+  kitRemoval: 30,
   deadLetter: 24,
   turn: 9,
   retry: 9,
@@ -45,7 +48,9 @@ const weights = {
 /** `errorText` is the error's message, with the values that it compared. Without `isFull`, the story fits on one screen. */
 export function tellStory(outcome: RunOutcome, errorText: string, isFull: boolean): string[] {
   const { log, plan } = outcome;
-  const teller = { plan, words: new RequestWords(log, isFull), replaced: new ReplacedValues(log.events) };
+  const words = new RequestWords(log, isFull);
+  const kitRemovals = findKitRemovals(log.requests, words.names, errorText);
+  const teller = { plan, words, replaced: new ReplacedValues(log.events), kitRemovals };
   const allLines = log.events.flatMap((event) => toLine(event, teller) ?? []);
   const lines = isFull ? allLines : dropRepetitions(allLines);
   const shown = isFull ? lines : chooseLines(lines, errorText);
@@ -83,7 +88,7 @@ function align(texts: readonly string[], pad: 'padStart' | 'padEnd'): string[] {
   return texts.map((text) => text[pad](width));
 }
 
-function toLine(event: RunEvent, { plan, words, replaced }: Teller): Line | undefined {
+function toLine(event: RunEvent, { plan, words, replaced, kitRemovals }: Teller): Line | undefined {
   switch (event.type) {
     case 'fault': {
       const { recorded, fault } = event;
@@ -104,7 +109,9 @@ function toLine(event: RunEvent, { plan, words, replaced }: Teller): Line | unde
       const { fault } = event.recorded;
       if (fault !== undefined && strikesAfterResult(fault)) return undefined;
       const line = toResultLine(event, event.recorded, words, replaced.find(event.recorded, event.atMs, true));
-      return line !== undefined && fault !== undefined ? { ...line, weight: weights.fault, isIdempotent: false } : line;
+      if (line === undefined) return undefined;
+      if (fault !== undefined) return { ...line, weight: weights.fault, isIdempotent: false };
+      return kitRemovals.has(event.recorded) ? { ...line, weight: weights.kitRemoval } : line;
     }
     case 'partnerFailure': {
       const { recorded } = event;
@@ -162,7 +169,9 @@ function toResultLine(
   const ownWeight = isEffective ? weights.write : weights.read;
   // A task that was given up is the only trace of a handler that kept failing.
   const kitWeight = isEffective && steps.some((step) => names.isDeadLetter(step)) ? weights.deadLetter : weights.kit;
-  const weight = result instanceof Error ? weights.failure : keys.length > 0 ? ownWeight : kitWeight;
+  const isRequestedChange = isEffective && callSite !== undefined && steps.some((step) => names.findSubject(step));
+  const plainWeight = keys.length > 0 ? ownWeight : Math.max(kitWeight, isRequestedChange ? weights.write : 0);
+  const weight = result instanceof Error ? weights.failure : plainWeight;
   return { event, text, callSite, weight, keys, isWrite: role === 'write', isIdempotent: !isEffective };
 }
 

@@ -9,6 +9,15 @@ export interface StepName {
   readonly text: string;
   /** The same without ids. */
   readonly kind: string;
+  /** Whether it deletes, cancels or pauses something of the kit's. */
+  readonly isRemoval?: boolean;
+}
+
+/** The task, schedule, group or stream that a key of the kit belongs to. */
+export interface KitSubject {
+  /** It is unique across queues and logs. */
+  readonly key: string;
+  readonly id: string;
 }
 
 type Header = Readonly<Record<string, unknown>>;
@@ -40,6 +49,10 @@ function describeRecord({ outcome }: Header): string {
   return typeof outcome === 'string' && outcome !== 'dead' ? `record % as ${outcome}` : '';
 }
 
+function describeLimits({ isPaused, running }: Header, owner: string): string {
+  return isPaused === true || running === 0 ? `pause ${owner}` : `set the limits of ${owner}`;
+}
+
 const queueRules: readonly Rule[] = [
   [/^j\/(.*)\0/s, 'put', describeJournalEntry],
   [/^t\/(.*)/s, 'put', describeRecord],
@@ -51,15 +64,33 @@ const queueRules: readonly Rule[] = [
   [/^m\/(.*?)\0.*\/q\//s, 'putStamped', 'send a message to task %'],
   [/^cancel\/(.*)/s, 'put', 'cancel task %'],
   [/^cron\/(.*)/s, 'put', 'update schedule %'],
+  [/^cron\/(.*)/s, 'delete', 'remove schedule %'],
+  [/^t\/(.*)/s, 'delete', 'remove the record of %'],
+  [/^limits$/, 'put', (header) => describeLimits(header, 'the queue')],
+  [/^limits$/, 'delete', 'clear the limits and any pause'],
+  [/^gl\/(.*)/s, 'put', (header) => describeLimits(header, 'group %')],
+  [/^gl\/(.*)/s, 'delete', 'remove the limits and any pause of group %'],
   [/^w\//, 'put', ({ isClosing }) => (isClosing === true ? 'stop taking tasks' : 'register as a worker')],
 ];
 
+function describeStreamEvent({ type, erased }: Header): string {
+  return erased === true ? 'erase events of stream %' : `append event "${String(type)}" to stream %`;
+}
+
 const logRules: readonly Rule[] = [
   [/^e\//, 'putStamped', ({ type, stream }) => (stream === undefined ? `publish event "${String(type)}"` : '')],
-  [/^s\/(.*)\0/s, 'put', ({ type }) => `append event "${String(type)}" to stream %`],
+  [/^s\/(.*)\0/s, 'put', describeStreamEvent],
+  [/^s\/(.*)\0/s, 'delete', 'remove events of stream %'],
+  [/^s\/(.*)\0/s, 'delete from', 'remove events of stream %'],
+  [/^e\//, 'delete', 'remove old events'],
   [/^c\/(.*)\/cursor$/s, 'put', 'move the cursor of follower %'],
   [/^about$/, 'put', 'store the settings of the log'],
 ];
+
+/** Matches the words of the rules that remove or stop something. */
+const removalPattern = /^(?:remove|erase|cancel|pause) |^record % as (?:cancelled|discarded)/;
+/** The keys of one task have one id, whatever their directory. */
+const subjectPattern = /^(?:(cron|gl|s)|t|j|m|run|dead|cancel)\/([^\0]+)/;
 
 const inspectedBytesMax = 4_096;
 
@@ -81,6 +112,12 @@ export class KeyNames {
 
   isDeadLetter({ verb, key }: Step): boolean {
     return verb === 'put' && this.kitKeys.classify(key)?.rest.startsWith('dead/') === true;
+  }
+
+  findSubject({ key }: Step): KitSubject | undefined {
+    const kitKey = this.kitKeys.classify(key);
+    const [, directory = 't', id] = subjectPattern.exec(kitKey?.rest ?? '') ?? [];
+    return id === undefined ? undefined : { key: `${kitKey?.prefix}${directory}/${id}`, id };
   }
 
   /** Returns `undefined` for a key of the user's own. */
@@ -108,7 +145,8 @@ function applyRules({ verb, value }: Step, { kind: owner, prefix, rest }: KitKey
     const template = typeof words === 'string' ? words : words(header);
     if (template === '') break;
     const { text, kind } = fillIn(template, match[1] ?? String(header['id'] ?? ''));
-    return { text: `${text} in ${formatKey(prefix)}`, kind: `${kind} in ${formatKey(prefix)}` };
+    const place = ` in ${formatKey(prefix)}`;
+    return { text: text + place, kind: kind + place, isRemoval: removalPattern.test(template) };
   }
   return { text: '', kind: '' };
 }

@@ -55,7 +55,9 @@ export class RequestWords {
 
   /** Empty if all steps are the bookkeeping of the kit. If there are too many, the user's own keys are kept. */
   describeSteps(steps: readonly Step[], replaced?: ValuesByKey): string {
-    const visible = steps.filter((step) => this.names.name(step)?.text !== '');
+    // One change of the kit's, such as the removal of a stream, may take many keys.
+    const byText = Map.groupBy(steps, (step) => this.names.name(step)?.text ?? step);
+    const visible = [...byText].flatMap(([text, alike]) => (text === '' ? [] : alike.slice(0, 1)));
     const kept = new Set([...new Set([...this.listOwnSteps(visible), ...visible])].slice(0, this.stepsShownMax));
     const texts = visible.filter((step) => kept.has(step)).map((step) => this.describeStep(step, replaced));
     const hiddenCount = visible.length - kept.size;
