@@ -9,7 +9,7 @@ import type { RunOutcome } from '../run/run.js';
 import type { FaultKind } from '../types.js';
 import { findCause, listAftermaths } from './aftermaths.js';
 import { describeApproaches, listDirectedPairs } from './directed-pairs.js';
-import { listForms } from './fault-forms.js';
+import { isDistinct, listForms } from './fault-forms.js';
 import { Footprints } from './footprints.js';
 import { Samples } from './samples.js';
 import { chooseOccurrences, groupByKind, KindCatalog, type Target } from './targets.js';
@@ -26,6 +26,8 @@ export class Agenda {
   readonly samples: Samples;
   /** How many occurrences of the writes were not chosen for single faults. */
   skippedOccurrenceCount = 0;
+  /** Whether a write of a lock or of the kit has got fewer faults than in a thorough search. */
+  hasReducedForms = false;
   /** The trials that every default search runs. */
   private required: Trial[] = [];
   private readonly plannedSituations = new Set<string>();
@@ -68,15 +70,25 @@ export class Agenda {
     this.required = this.required.filter((trial) => !trials.includes(trial));
   }
 
-  /** The trial has not fired even alone, so its situation was blamed on the wrong fault. A later run may plan it again. */
-  abandon(abandoned: Trial): void {
+  get isFull(): boolean {
+    return this.plannedSituations.size >= situationsMax;
+  }
+
+  /**
+   * The trial has not fired even alone, so its situation was blamed on the wrong fault. A later run may plan it again.
+   * Returns the required trials that are dropped.
+   */
+  abandon(abandoned: Trial): Trial[] {
     const { situation } = abandoned;
-    this.remove([abandoned]);
-    if (situation === undefined) return;
-    this.required = this.required.filter((trial) => trial.situation !== situation);
+    const dropped = this.required.filter(
+      (trial) => trial === abandoned || (situation !== undefined && trial.situation === situation),
+    );
+    this.remove(dropped);
+    if (situation === undefined) return dropped;
     const count = (this.failedPlanCountBySituation.get(situation) ?? 0) + 1;
     this.failedPlanCountBySituation.set(situation, count);
     if (count < plansPerSituationMax) this.plannedSituations.delete(situation);
+    return dropped;
   }
 
   /** Plans further faults at the requests that have followed those of `trials`, in a run that has passed. */
@@ -206,8 +218,11 @@ export class Agenda {
   }
 
   private listForms(target: Target, occurrence: number): FaultForm[] {
-    const forms = listForms(target, { occurrence, hasWeakReads: this.hasWeakReads, isThorough: this.isThorough });
-    return forms.filter(({ kind }) => !this.excludedKinds.includes(kind));
+    const context = { occurrence, hasWeakReads: this.hasWeakReads };
+    const forms = listForms(target, context).filter(({ kind }) => !this.excludedKinds.includes(kind));
+    const distinct = this.isThorough ? forms : forms.filter((form) => isDistinct(form, target, context));
+    this.hasReducedForms ||= distinct.length < forms.length;
+    return distinct;
   }
 
   /** A second fault matters most in the retry of the work that the first one has interrupted. */
@@ -229,7 +244,7 @@ export class Agenda {
   }
 
   private isNew(situation: string): boolean {
-    if (this.plannedSituations.has(situation) || this.plannedSituations.size >= situationsMax) return false;
+    if (this.plannedSituations.has(situation) || this.isFull) return false;
     this.plannedSituations.add(situation);
     return true;
   }

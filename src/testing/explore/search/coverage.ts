@@ -18,8 +18,10 @@ export class Coverage {
   runCount = 1;
   combinationCount = 0;
   private hasPooled = false;
-  /** For each planned fault, whether it has fired at that kind of request. */
-  private readonly hasFiredByKind = new Map<RequestKind, Map<FaultKind, boolean>>();
+  private readonly firedFaultsByKind = new Map<RequestKind, Set<FaultKind>>();
+  private readonly droppedById = new Map<Trial | string, Trial>();
+  /** A situation may be planned again, so a trial that is dropped may equal one that fires earlier or later. */
+  private readonly firedIds = new Set<string>();
   private readonly outageMs: number;
   private excessiveTtlMs: number | undefined;
   private uncaughtError: string | undefined;
@@ -46,10 +48,21 @@ export class Coverage {
       .filter(({ role, service }) => isAction(role) && service !== undefined).length;
   }
 
-  addTrial({ kind, faultKind }: Trial, isFired: boolean): void {
-    const hasFired = this.hasFiredByKind.get(kind) ?? new Map<FaultKind, boolean>();
-    hasFired.set(faultKind, hasFired.get(faultKind) === true || isFired);
-    this.hasFiredByKind.set(kind, hasFired);
+  addFired(trials: readonly Trial[]): void {
+    for (const trial of trials) {
+      const { kind, faultKind } = trial;
+      this.firedFaultsByKind.set(kind, (this.firedFaultsByKind.get(kind) ?? new Set<FaultKind>()).add(faultKind));
+      const id = idOf(trial);
+      if (typeof id === 'string') this.firedIds.add(id);
+      this.droppedById.delete(id);
+    }
+  }
+
+  addDropped(trials: readonly Trial[]): void {
+    for (const trial of trials) {
+      const id = idOf(trial);
+      if (typeof id !== 'string' || !this.firedIds.has(id)) this.droppedById.set(id, trial);
+    }
   }
 
   addRun({ plan, durations, uncaughtError }: RunOutcome): void {
@@ -59,11 +72,9 @@ export class Coverage {
   }
 
   toResult(agenda: Agenda, excludedKinds: readonly FaultKind[]): ExploreResult {
-    const tried = [...this.hasFiredByKind]
-      .map(([{ label, isRecovery }, hasFired]) => {
-        return { request: label, faults: faultKinds.filter((kind) => hasFired.get(kind) === true), isRecovery };
-      })
-      .filter(({ faults }) => faults.length > 0);
+    const tried = [...this.firedFaultsByKind].map(([{ label, isRecovery }, fired]) => {
+      return { request: label, faults: faultKinds.filter((kind) => fired.has(kind)), isRecovery };
+    });
     const untried = this.listUntried(agenda, excludedKinds);
     const firedKinds = faultKinds.filter((kind) => tried.some(({ faults }) => faults.includes(kind)));
     const recoveryCount = tried.filter(({ isRecovery }) => isRecovery).length;
@@ -86,10 +97,8 @@ export class Coverage {
   }
 
   private listUntried(agenda: Agenda, excludedKinds: readonly FaultKind[]): string[] {
-    const unrun = agenda.listRequired().map(({ kind, faultKind }) => `${faultKind} at "${kind.label}"`);
-    const unfired = [...this.hasFiredByKind].flatMap(([{ label }, hasFired]) =>
-      [...hasFired].filter(([, isFired]) => !isFired).map(([faultKind]) => `${faultKind} at "${label}"`),
-    );
+    const unrun = agenda.listRequired().map(describeTrial);
+    const unfired = [...this.droppedById.values()].map(describeTrial);
     const { excessiveTtlMs, servicesWithoutShutdown } = this;
     const namedKinds = excludedKinds.filter((kind) => !optionalKinds.includes(kind));
     const sentences = [
@@ -99,6 +108,9 @@ export class Coverage {
         `${countOf(unfired.length, 'fault')} whose request did not recur: ${listExamples(unfired)}.`,
       agenda.skippedOccurrenceCount > 0 &&
         `every fault at ${countOf(agenda.skippedOccurrenceCount, 'further occurrence')} of those writes.`,
+      agenda.hasReducedForms &&
+        'some kinds of fault at the writes of locks and of the kit. The option thorough: true adds them.',
+      agenda.isFull && 'some faults during recovery, and some pairs, because the scenario has too many.',
       agenda.samples.count > 0
         ? 'most pairs of faults. A higher value of runs tries more.'
         : 'other combinations of faults.',
@@ -119,6 +131,15 @@ export class Coverage {
     ];
     return sentences.filter((sentence) => sentence !== false);
   }
+}
+
+function idOf(trial: Trial): Trial | string {
+  const { situation, faultKind, chain } = trial;
+  return situation === undefined ? trial : `${situation} ${faultKind} ${chain.at(-1)?.form.variant}`;
+}
+
+function describeTrial({ kind, faultKind, chain }: Trial): string {
+  return `${faultKind} at "${kind.label}"${chain.length > 1 ? ' during recovery' : ''}`;
 }
 
 function listExamples(texts: readonly string[]): string {

@@ -8,8 +8,6 @@ export interface FormContext {
   readonly occurrence: number;
   /** Whether any instance reads with a consistency that allows old data. */
   readonly hasWeakReads: boolean;
-  /** Whether the bookkeeping of locks and of the kit gets as many forms as the user's own keys. */
-  readonly isThorough: boolean;
 }
 
 const longOutages = ['freeze', 'cutOff', 'noResponse'] as const;
@@ -19,20 +17,19 @@ export function listForms(target: Target, context: FormContext): FaultForm[] {
     return (['webhookRepeat', 'webhookDelay'] as const).flatMap((kind) => [{ kind }, { kind, variant: 'long' }]);
   }
   const isFirst = context.occurrence === 0;
-  const forms = [...listOutageForms(target, isFirst, context.hasWeakReads), ...listOrdinaryForms(target, isFirst)];
-  const isBookkeeping = !target.hasOwnKey && target.recorded.role === 'write';
-  return isBookkeeping && !context.isThorough ? forms.filter((form) => isDistinct(form, target, context)) : forms;
+  return [...listOutageForms(target, isFirst, context.hasWeakReads), ...listOrdinaryForms(target, isFirst)];
 }
 
 /**
  * To the user's code, the long outages of a bookkeeping write are much alike: the instance loses its lease. Only the first
  * occurrence of a write that the user awaits gets them all. Other writes get one in turn.
  */
-function isDistinct(
+export function isDistinct(
   { kind, variant }: FaultForm,
-  { recorded, kind: requestKind }: Target,
+  { recorded, hasOwnKey, kind: requestKind }: Target,
   { occurrence }: FormContext,
 ): boolean {
+  if (hasOwnKey || recorded.role !== 'write') return true;
   if (occurrence === 0 && recorded.callSite !== undefined && !requestKind.isRecovery) return true;
   if (kind.startsWith('crash') || variant === 'brief') return true;
   if (requestKind.isRecovery) return kind === 'freeze' && variant === undefined;

@@ -112,13 +112,13 @@ class Search {
     const fired = pool.filter((trial) => hasFired(trial, outcome) && isExamined(trial));
     coverage.addRun(outcome);
     agenda.remove(fired);
+    coverage.addFired(fired);
     for (const trial of pool) {
-      coverage.addTrial(trial, fired.includes(trial));
       if (fired.includes(trial)) continue;
       trial.missCount++;
       // Its first fault has fired in an undisturbed run, so no other trial has kept the next from firing.
       const isOwnMiss = outcome.hits[0]?.chain === trial.chain && outcome.refusal === undefined && trial.missCount > 1;
-      if (pool.length === 1 || isOwnMiss) agenda.abandon(trial);
+      if (pool.length === 1 || isOwnMiss) coverage.addDropped(agenda.abandon(trial));
     }
     agenda.learnFrom(fired, outcome);
   }
