@@ -89,7 +89,7 @@ export class Cluster {
     return this.world.machines.map(({ name }) => name);
   }
 
-  /** The ticks of a single node are most of what an outage costs. With fewer, a lease expires up to 0.45 s late. */
+  /** The ticks of a single node are most of what an outage costs. With fewer, a lease expires up to 0.9 s late. */
   setFewTicks(hasFewTicks: boolean): void {
     const [machine, peer] = this.world.machines;
     if (hasFewTicks === this.hasFewTicks || peer !== undefined) return;
