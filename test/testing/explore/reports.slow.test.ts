@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
-import { log, task } from '../../../src/kit/index.js';
+import { log, rateLimiter, task } from '../../../src/kit/index.js';
 import { explore, type ExploreOptions, type ExploreWorld, type Scenario } from '../../../src/testing/index.js';
 import { failureOf, only, replayOf, runOnce, search } from './searches.js';
 
@@ -91,6 +91,18 @@ describe('a failure', () => {
       { replay },
     );
     expect(stale.message).toMatch(/^the replay is out of date: its fault crashAfter no longer fires/);
+  });
+
+  test('that a replay of 0.9.0 names sees a lease expire on time', async () => {
+    const faults = [{ kind: 'crashBefore', at: 'shop: put sold', nth: 1 }] as const;
+    for (const ttlMs of [5_000, 5_150, 5_300]) {
+      const scenario: Scenario = async (world) => {
+        const startMs = Date.now();
+        await world.service('shop', (kv) => kv)((kv) => kv.withLock('till', () => kv.put('sold', '1'), { ttlMs }));
+        expect(Date.now() - startMs - ttlMs).toBeLessThan(250);
+      };
+      await search(scenario, { replay: { seed: 1, nodes: 1, outageMs: 15_000, faults } });
+    }
   });
 
   test.each<[string, (kv: Kvorum) => unknown]>([
@@ -183,6 +195,54 @@ describe('a pass', () => {
     );
     expect(result.summary).not.toContain('settle');
     expect(lines.at(-1)).toBe(result.summary);
+  });
+
+  test('names the faults during recovery that it has dropped', async () => {
+    let hasRepaired = false;
+    const scenario: Scenario = async (world) => {
+      let attempts = 0;
+      const call = world.service('app', (kv) => kv);
+      await call(async (kv) => {
+        // Only the first run with a fault makes this write.
+        if (++attempts > 1 && !hasRepaired) hasRepaired = Boolean(await kv.put('repairs/first', ''));
+        await kv.put('a', '');
+      });
+    };
+    const { summary } = await search(scenario, only('crashAfter', 'crashBefore', 'noResponse'));
+    expect(summary).toMatch(
+      /Not tried: \d+ faults whose request did not recur: crashAfter at "app: put repairs\/first" during recovery, crashBefore at/,
+    );
+  });
+
+  test.each([
+    ["the user's own keys", false, false, false],
+    ['a lock', true, false, true],
+    ['a lock, in a thorough search', true, true, false],
+  ])('says whether the writes of %s got fewer faults', async (_name, hasLock, thorough, isReduced) => {
+    const scenario: Scenario = async (world) => {
+      const call = world.service('app', (kv) => kv);
+      for (const key of ['a', 'b'])
+        await call(async (kv) => await (hasLock ? kv.withLock('lock', () => kv.put(key, '')) : kv.put(key, '')));
+    };
+    const { summary } = await search(scenario, { runs: 2, thorough });
+    expect(summary.includes('Not tried: some kinds of fault at the writes of locks and of the kit')).toBe(isReduced);
+  });
+
+  test("has outages that outlast the user's TTLs, even on a lease of the rate limiter, but not the limiter's own", async () => {
+    const outageMsWith = async (write: (kv: Kvorum) => unknown): Promise<number> => {
+      const scenario: Scenario = (world) =>
+        world.service(
+          'app',
+          (kv) => kv,
+        )(async (kv) => {
+          await rateLimiter(kv, 'rates/', { limit: 5, windowMs: 1_000 }).take('ada');
+          await write(kv);
+        });
+      return (await search(scenario, { runs: 1 })).outageMs;
+    };
+    expect(await outageMsWith((kv) => kv.put('a', ''))).toBe(15_000);
+    expect(await outageMsWith((kv) => kv.put('a', '', { ttlMs: 61_000 }))).toBeGreaterThan(61_000);
+    expect(await outageMsWith((kv) => kv.increment('a', 1, { ttlMs: 61_000 }))).toBeGreaterThan(61_000);
   });
 
   test.each([

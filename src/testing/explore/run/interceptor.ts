@@ -5,6 +5,7 @@ import type { EngineCallback, EngineRequest } from '../../../client/engine/reque
 import { currentWork, findCallSite, scenarioName } from '../globals/host.js';
 import { outlastedMsMax } from '../plan.js';
 import { hasSucceeded, toAddress, toSteps, type RequestSteps, type Step } from '../requests/steps.js';
+import { listAttachedLeaseIds } from '../requests/ttl-leases.js';
 import type { ExploreFault } from '../types.js';
 import type { Submission } from './client.js';
 import type { Attempt } from '../globals/work.js';
@@ -31,6 +32,8 @@ export class Interceptor {
   private readonly countByAddress = new Map<string, number>();
   private readonly countByWork = new Map<string, number>();
   private readonly writeCountByKey = new Map<string, number>();
+  /** The leases for keys with a TTL. Their TTL counts once a request shows whose keys they hold. */
+  private readonly ttlMsByLease = new Map<number, number>();
 
   constructor(stage: Stage, injector: FaultInjector, listInstances: () => readonly Instance[]) {
     this.stage = stage;
@@ -138,12 +141,19 @@ export class Interceptor {
   private observeDurations(request: EngineRequest, timeoutMs: number, sender: Instance | undefined): void {
     const { durations, cluster, leases } = this.stage;
     durations.addTimeout(timeoutMs);
+    for (const id of listAttachedLeaseIds(request)) {
+      const keyTtlMs = this.ttlMsByLease.get(id);
+      if (keyTtlMs !== undefined) durations.addTtl(keyTtlMs, true);
+    }
     if (request.kind !== 'write' || request.operation.kind !== 'grantLease') return;
     const { leaseId, ttlMs, holdsTtlKeys } = request.operation;
-    durations.addTtl(ttlMs, holdsTtlKeys === true);
-    if (holdsTtlKeys === true) cluster.calendar.note(`TTL ${Math.round(Math.log2(ttlMs))}`, ttlMs);
-    else if (sender !== undefined && ttlMs > outlastedMsMax)
-      leases.add({ id: leaseId, holder: sender.host, leftMs: ttlMs });
+    if (holdsTtlKeys === true) {
+      this.ttlMsByLease.set(leaseId, ttlMs);
+      cluster.calendar.note(`TTL ${Math.round(Math.log2(ttlMs))}`, ttlMs);
+      return;
+    }
+    durations.addTtl(ttlMs, false);
+    if (sender !== undefined && ttlMs > outlastedMsMax) leases.add({ id: leaseId, holder: sender.host, leftMs: ttlMs });
   }
 
   private observeWrite({ steps }: RequestSteps): void {
