@@ -197,6 +197,18 @@ describe('a pass', () => {
     expect(lines.at(-1)).toBe(result.summary);
   });
 
+  test("aims no fault at a lock's search of its queue", async () => {
+    const scenario: Scenario = async (world) => {
+      const call = world.service('app', (kv) => kv);
+      await call((kv) => kv.withLock('till', async () => void (await kv.range({ prefix: 'till/a' }).all())));
+      await call(async (kv) => void (await kv.get('till/x')));
+    };
+    const { tried } = await search(scenario, { ...only('slow'), runs: 8, thorough: true });
+    expect(tried.map(({ request }) => request).filter((request) => request.includes('till/'))).toEqual([
+      'app: get till/x',
+    ]);
+  });
+
   test('names the faults during recovery that it has dropped', async () => {
     let hasRepaired = false;
     const scenario: Scenario = async (world) => {

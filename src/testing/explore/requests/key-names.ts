@@ -31,6 +31,8 @@ const lockWords: Readonly<Record<string, string>> = {
   'revoke a lease': 'release the lock %',
 };
 
+const lockReadVerbs = new Set(['changes', 'range', 'get']);
+
 const journalWords: Readonly<Record<string, string>> = {
   begin: 'begins',
   wait: 'waits in',
@@ -124,8 +126,9 @@ export class KeyNames {
   name(step: Step): StepName | undefined {
     const lock = step.key === '' ? this.lockByLease.get(step.leaseId) : this.lockByKey.get(step.key);
     if (lock !== undefined) return fillIn(lockWords[step.verb] ?? '', lock);
-    if (step.verb === 'changes' && this.lockQueues.has(step.key))
-      return fillIn('check who holds the lock %', step.key.slice(0, -1));
+    // A contender searches the queue by the first digits of the lease ids.
+    const queue = lockReadVerbs.has(step.verb) ? step.key.replace(/[\da-f]*$/, '') : '';
+    if (this.lockQueues.has(queue)) return fillIn('check who holds the lock %', queue.slice(0, -1));
     const service = step.value && findServicePrefix(step.key, startOf(step.value));
     if (service !== undefined) return fillIn('register under %', service);
     const kitKey = this.kitKeys.classify(step.key);
