@@ -91,6 +91,30 @@ test('a call that begins while another is delayed gets no fault', async () => {
   expect(faultsOf(await failureOf(scenario, { ...only('cutOff'), runs: 2 }))).toEqual(['cutOff/brief']);
 });
 
+test('no concurrent call is delayed until it repairs the crash after the last write of a key', async () => {
+  const scenario: Scenario = async (world) => {
+    let published: string | undefined;
+    const call = world.service('zoo', (kv) => kv, { instances: 3 });
+    const open = call(async (kv) => {
+      await kv.put('ants/count', '1');
+      await kv.put('gate', 'open');
+      published = 'open';
+    });
+    const close = call(async (kv) => {
+      await kv.clock.sleep(20);
+      if (await kv.get('done')) return;
+      await kv.batch([
+        { put: 'gate', value: 'closed' },
+        { put: 'done', value: '' },
+      ]);
+      published = 'closed';
+    });
+    await Promise.all([open, close]);
+    expect(published).toBe(await text(world.kv, 'gate'));
+  };
+  expect(faultsOf(await failureOf(scenario, { ...only('crashAfter'), runs: 4 }))).toEqual(['crashAfter']);
+});
+
 test('the faults of partners and slow responses come before the long outages', async () => {
   const scenario: Scenario = async (world) => {
     const feed = world.partner('farm', () => undefined);

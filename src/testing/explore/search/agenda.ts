@@ -2,7 +2,15 @@
 // pairs, sticky callers and a sample of other pairs. It keeps trials only, and a bounded number of them.
 
 import type { ExploreSettings } from '../options.js';
-import { faultsPerRunMax, needsFollowers, outageMsMax, startAddress, type FaultForm, type RunPlan } from '../plan.js';
+import {
+  faultsPerRunMax,
+  needsFollowers,
+  outageMsMax,
+  startAddress,
+  type Chain,
+  type FaultForm,
+  type RunPlan,
+} from '../plan.js';
 import { isAction } from '../requests/steps.js';
 import { placeOf } from '../run/aims.js';
 import type { RunOutcome } from '../run/run.js';
@@ -117,7 +125,7 @@ export class Agenda {
       if (first === undefined || !this.isNew(situation)) continue;
       for (const form of this.listForms(first, 0).filter(isCombinable)) {
         const rank = rankOf(form, first) + rankOffsets.recovery;
-        this.required.push({ ...toLaterTrial(aftermath, first, form, rank), situation });
+        this.requireOnce({ ...toLaterTrial(aftermath, first, form, rank), situation });
       }
     }
   }
@@ -133,8 +141,19 @@ export class Agenda {
     for (const { target, form, situation } of [...afterNewApproaches, ...listDirectedPairs(aftermath, targets)]) {
       if (this.excludedKinds.includes(form.kind) || !this.isNew(situation)) continue;
       const rank = rankOf(form, target) / 2 + rankOffsets.directedPair;
-      this.required.push({ ...toLaterTrial(aftermath, target, form, rank), situation });
+      this.requireOnce({ ...toLaterTrial(aftermath, target, form, rank), situation });
     }
+  }
+
+  /** Two situations may ask for the same fault after the same others. The better rank stays. */
+  private requireOnce(trial: Trial): void {
+    const equal = this.required.find(
+      ({ chain, plan }) =>
+        plan.stickyCaller !== true && plan.outageMs === trial.plan.outageMs && isSameChain(chain, trial.chain),
+    );
+    if (equal !== undefined && equal.rank <= trial.rank) return;
+    if (equal !== undefined) this.remove([equal]);
+    this.required.push(trial);
   }
 
   /** Each kind of fault at each kind of request is examined once, and an error that a restart did not cure never again. */
@@ -248,6 +267,10 @@ export class Agenda {
     this.plannedSituations.add(situation);
     return true;
   }
+}
+
+function isSameChain(a: Chain, b: Chain): boolean {
+  return a.length === b.length && a[0] === b[0] && JSON.stringify(a) === JSON.stringify(b);
 }
 
 /** A partner's outage takes four of the five attempts that a task has by default, so any other fault would end it. */

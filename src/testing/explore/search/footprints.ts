@@ -14,6 +14,8 @@ export interface Footprint {
   readonly lastPosition: number;
   /** The call that the request belongs to, or the background of its service. */
   readonly work: string;
+  /** The calls in which no other fault may fire. */
+  readonly rivalWorks: readonly string[];
   readonly isInCall: boolean;
   readonly hasOwnKey: boolean;
 }
@@ -47,9 +49,24 @@ export class Footprints {
       position,
       lastPosition: this.findLastPosition(target, form, position),
       work,
+      rivalWorks: this.findRivalWorks(target, form, position),
       isInCall,
       hasOwnKey: target.hasOwnKey,
     };
+  }
+
+  /** A concurrent call that a fault delays would write after the last write of a key, and repair what its crash has left. */
+  private findRivalWorks({ recorded, hasOwnKey }: Target, { kind }: FaultForm, position: number): string[] {
+    const { attempt, role } = recorded;
+    if (kind !== 'crashAfter' || role !== 'write' || !hasOwnKey || attempt === undefined) return [];
+    const subjects = listSubjects(recorded);
+    const isRival = (other: RecordedRequest): boolean =>
+      other.role === 'write' &&
+      other.attempt !== undefined &&
+      placeOf(other) !== placeOf(recorded) &&
+      listSubjects(other).some((subject) => subjects.includes(subject));
+    if (this.requests.slice(position).some(isRival)) return [];
+    return this.requests.filter((other) => other.sentAtMs >= attempt.call.beganAtMs && isRival(other)).map(placeOf);
   }
 
   private findLastPosition(target: Target, form: FaultForm, position: number): number {

@@ -2,7 +2,7 @@
 
 import { isBriefDelay, needsFollowers, outageMsMax, type FaultForm } from '../plan.js';
 import type { Footprint } from './footprints.js';
-import type { Trial } from './trials.js';
+import { productiveRankMax, type Trial } from './trials.js';
 
 export type Pool = readonly [Trial, ...Trial[]];
 type PlacedTrial = Trial & { readonly footprint: Footprint };
@@ -12,19 +12,36 @@ export const poolSizeMax = 12;
 const faultsPerWorkMax = 4;
 /** After this many misses a trial must be the first of its pool, and after one more it runs alone. */
 const missesMax = 2;
+/** How many of the best trials are ordered by their conflicts. */
+const comparedMax = 150;
 
-/** `trials` are sorted by rank. The pool has the first of them, and the best that fit with it. */
-export function fillPool([first, ...others]: Pool, sizeMax: number): Pool {
-  if (!isPoolable(first)) return [first];
+/** `trials` are sorted by rank. The pool is of the family of the first. */
+export function fillPool(trials: Pool, sizeMax: number): Pool {
+  const [best] = trials;
+  if (!isPoolable(best) || sizeMax === 1) return [best];
+  const family = familyOf(best);
+  const candidates = trials.filter(isPoolable).filter((trial) => familyOf(trial) === family);
+  const [first = best, ...others] = best.rank <= productiveRankMax ? candidates : orderByConflicts(candidates);
   const pool: [PlacedTrial, ...PlacedTrial[]] = [first];
-  const family = familyOf(first);
   for (const trial of others) {
     if (pool.length >= sizeMax) break;
-    if (!isPoolable(trial) || familyOf(trial) !== family) continue;
     const inSameWork = pool.filter(({ footprint }) => footprint.work === trial.footprint.work);
     if (inSameWork.length < faultsPerWorkMax && pool.every((other) => fitTogether(trial, other))) pool.push(trial);
   }
   return pool;
+}
+
+/**
+ * Puts first the trials that conflict with the most others, as in Welsh and Powell's graph colouring. They would otherwise
+ * be left until the end, and then need a run each.
+ */
+function orderByConflicts(trials: readonly PlacedTrial[]): PlacedTrial[] {
+  const compared = trials.slice(0, comparedMax);
+  const byConflicts = compared
+    .map((trial) => ({ trial, conflictCount: compared.filter((other) => !fitTogether(trial, other)).length }))
+    .sort((a, b) => b.conflictCount - a.conflictCount)
+    .map(({ trial }) => trial);
+  return [...byConflicts, ...trials.slice(comparedMax)];
 }
 
 function isPoolable(trial: Trial): trial is PlacedTrial {
@@ -44,6 +61,8 @@ function fitTogether(a: PlacedTrial, b: PlacedTrial): boolean {
   const [early, late] = a.footprint.position < b.footprint.position ? [a, b] : [b, a];
   const [earlyForm, lateForm] = [early.footprint.form, late.footprint.form];
   if (late.footprint.position <= early.footprint.lastPosition || late.missCount === missesMax) return false;
+  if (late.footprint.rivalWorks.includes(early.footprint.work)) return false;
+  if (early.footprint.rivalWorks.includes(late.footprint.work)) return false;
   // A restart cures what an earlier fault has broken in memory.
   if (restarts(lateForm) && !restarts(earlyForm) && !isBriefDelay(earlyForm)) return false;
   // A race needs healthy instances.

@@ -59,6 +59,9 @@ const formsByYield = [
   'compaction',
 ];
 
+/** Trials up to this rank find most bugs, so they run strictly in the order of their ranks. */
+export const productiveRankMax = formsByYield.indexOf('freeze');
+
 /** What is added to the position of a trial's form in `formsByYield`. */
 export const rankOffsets = {
   sticky: 3,
