@@ -229,6 +229,7 @@ function createWatchHub({ context, readBarrier }: ReplicaHandle): WatchHub {
     seed: randomUint32(env.entropy),
     awaitReadBarrier: (reached) => readBarrier.await(reached),
     freshness: readBarrier.freshness,
+    progressBatchCount: () => config.progressBatchCount,
     onCorruption: fail,
   });
 }

@@ -271,6 +271,8 @@ export type NodeConfig = {
   readonly sliceMs: Millis;
   /** @internal The simulator makes the garbage collector's slices and the writers' allowance small. */
   readonly gcScale?: { readonly sliceRecords: number | undefined; readonly allowanceBytes: number | undefined };
+  /** @internal `explore` sends the progress notifications of watches in fewer batches. It may change at any time. */
+  readonly progressBatchCount?: number | undefined;
 };
 
 /** The default value of every node setting. A few that you leave out are adjusted to other settings or to the machine. */

@@ -66,6 +66,8 @@ export class World {
   mayHaveLostCommits = false;
   /** How many transfers have begun for a priority, or for a stall that the plan's stores have even without a fault. */
   dueTransferCount = 0;
+  /** Whether Raft's invariants are checked after each event. It may be changed only before the first step. */
+  checksRaft = true;
   /** The messages sent during the current event. */
   private messagesSentInEvent: Message[] = [];
 
@@ -192,7 +194,7 @@ export class World {
 
   private checkMachine(machine: Machine): void {
     const { process, node } = machine;
-    if (process?.isCrashing === false && node?.raft !== undefined) {
+    if (this.checksRaft && process?.isCrashing === false && node?.raft !== undefined) {
       this.instrumentRaftSteps(machine.nodeId, node.raft);
       const change = this.checkers.observe(
         machine.nodeId,
@@ -236,7 +238,7 @@ export class World {
   }
 
   private observePeerMessage(from: string, to: string, bytes: Uint8Array): void {
-    if (from === attackerName) return;
+    if (from === attackerName || !this.checksRaft) return;
     for (const frame of decodePeerFrames(bytes)) {
       if (to === attackerName) {
         this.onSentToAttacker(from, frame);

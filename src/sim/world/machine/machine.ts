@@ -517,6 +517,11 @@ export class Machine {
     Object.assign(this.config.raft, { heartbeatIntervalMs });
   }
 
+  /** Takes effect in the running node, from its next batch of progress notifications for watches. */
+  setProgressBatchCount(progressBatchCount: number): void {
+    Object.assign(this.config, { progressBatchCount });
+  }
+
   /** Adds `byUs` of CPU time to each event; 0 restores the normal cost. */
   slowDownCpu(byUs: number): void {
     if (this.process !== undefined) this.process.eventCostUs = this.plan.eventCostUs + byUs;

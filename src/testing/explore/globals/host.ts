@@ -14,6 +14,8 @@ export interface HostContext extends Work {
   readonly host: Host;
   /** The user's call that this code works for, if it is a call that sends its requests later. */
   readonly origin?: CallSite | undefined;
+  /** Whether that call runs none of the user's code, so that no request of it can have another line. */
+  readonly isOriginExact?: boolean;
   /** Within a caller's request, the user's latest call of the kit, whose writes may have no line on their stack. */
   readonly kitCall?: { site?: CallSite } | undefined;
 }
@@ -40,6 +42,7 @@ export function runOutsideHosts<T>(action: () => T): T {
 /** The user's line that the running code works for. `isForStory` makes it exact. */
 export function findCallSite(isForStory: boolean): CallSite | undefined {
   const context = hostContext.getStore();
+  if (!isForStory && context?.isOriginExact === true) return context.origin;
   const site = captureCallSite(isForStory);
   if (isForStory && site?.isThroughKit === true && context?.kitCall !== undefined) context.kitCall.site = site;
   return site ?? context?.origin ?? context?.kitCall?.site;

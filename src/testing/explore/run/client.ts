@@ -40,6 +40,8 @@ const multiStepMethods = [
   'lead',
 ] as const;
 
+const methodsWithoutCallback = new Set<string>(['put', 'increment', 'batch', 'txn']);
+
 export const compactedWatchText = 'its watch fails with COMPACTED';
 
 type Method = (...parameters: unknown[]) => unknown;
@@ -190,11 +192,12 @@ export function createClient(stage: Stage, engine: ExploreEngine, timeoutMs: num
   stage.manualLeases.observe(client);
   for (const name of multiStepMethods) {
     const method = (client[name] as Method).bind(client);
+    const isOriginExact = methodsWithoutCallback.has(name);
     const value: Method = (...parameters) => {
       const context = hostContext.getStore();
       if (context === undefined) return method(...parameters);
       const origin = findCallSite(stage.mode.isForStory);
-      return hostContext.run({ ...context, origin }, method, ...parameters);
+      return hostContext.run({ ...context, origin, isOriginExact }, method, ...parameters);
     };
     Object.defineProperty(client, name, { value, configurable: true, writable: true });
   }

@@ -23,6 +23,8 @@ const bootstrapUsMax = 30_000_000;
 const distantLatencyUs = 400;
 /** The node's cluster time follows its clock only in steps of up to 500 ms. */
 const rareTickMs = 450;
+/** The batches also start the read barriers, which must not come so late that the watches count as stalled. */
+const fewProgressBatchCount = 2;
 
 export type Route = readonly [from: string, to: string];
 
@@ -56,13 +58,15 @@ export class Cluster {
   private readonly startUs: number;
   private readonly startDateMs: number;
   private hasFewTicks = false;
+  private hasReducedWatchProgress = false;
 
   /** Returns once all nodes know the leader. */
-  constructor(run: RunPlan) {
+  constructor(run: RunPlan, checksRaft: boolean) {
     const plan = faultFreePlan(run.seed, run.nodes);
     this.startDateMs = startMsOf(run);
     const dated = plan.machines.map((machine) => ({ ...machine, wallOffsetMs: this.startDateMs }));
     this.world = new World({ ...plan, machines: dated, knobs: { ...plan.knobs, productionHistory: true } }, 'words');
+    this.world.checksRaft = checksRaft;
     const { machines, scheduler } = this.world;
     while (!machines.every(({ node }) => node?.raft?.leaderId !== undefined)) {
       assert(this.world.step(bootstrapUsMax) !== undefined, 'the simulated cluster elected no leader');
@@ -95,6 +99,17 @@ export class Cluster {
     if (hasFewTicks === this.hasFewTicks || peer !== undefined) return;
     this.hasFewTicks = hasFewTicks;
     machine?.setHeartbeatInterval(hasFewTicks ? rareTickMs : defaultNodeConfig.raft.heartbeatIntervalMs);
+  }
+
+  /**
+   * A node with few watches notifies each of its progress up to ten times a second, which is half of an idle run's events.
+   * From now on, a single node does so less often, but still every two seconds, as a node with many watches does.
+   */
+  reduceWatchProgress(): void {
+    const [machine, peer] = this.world.machines;
+    if (this.hasReducedWatchProgress || peer !== undefined) return;
+    this.hasReducedWatchProgress = true;
+    machine?.setProgressBatchCount(fewProgressBatchCount);
   }
 
   /** Runs events up to the next one that may have run the user's code. Returns false if none is due by `untilMs`. */

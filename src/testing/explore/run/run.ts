@@ -160,7 +160,7 @@ class Run {
     chooseDateConstructor(stage.mode.dateConstructor);
     for (const { instances } of this.serviceByName.values())
       for (const { lifecycle } of instances) lifecycle.exitIfDone();
-    cluster.setFewTicks(this.allowsFewTicks());
+    this.reduceIdleWork();
     const limitMs = hangAfterMs + stage.extraMs + stage.firedFaults.length * stage.plan.outageMs;
     if (cluster.world.scheduler.eventCount > eventsMax) this.hang(`within ${eventsMax} events of the simulation`);
     else if (!cluster.runUntilHostEvent(limitMs)) this.hang(`within ${Math.floor(limitMs / 60_000)} virtual minutes`);
@@ -170,10 +170,11 @@ class Run {
    * Until the first fault, a run must equal the one without faults. A scenario may also time the expiry of a key. A replay
    * without a date was saved by a release that ran every tick, and its failure may depend on when a lease expires.
    */
-  private allowsFewTicks(): boolean {
+  private reduceIdleWork(): void {
     const { plan, isDisturbed, cluster } = this.stage;
-    if (!isDisturbed || plan.startDate === undefined) return false;
-    return this.pendingSettleCount > 0 || !hasTtlLeases(cluster.leader);
+    if (!isDisturbed || plan.startDate === undefined) return;
+    cluster.reduceWatchProgress();
+    cluster.setFewTicks(this.pendingSettleCount > 0 || !hasTtlLeases(cluster.leader));
   }
 
   private hang(limit: string): void {

@@ -83,7 +83,8 @@ export class Stage {
   constructor(plan: RunPlan, mode: RunMode) {
     this.plan = plan;
     this.mode = mode;
-    this.cluster = new Cluster(plan);
+    // The store's own invariants matter only before a failure is blamed on the service.
+    this.cluster = new Cluster(plan, mode.isForStory);
     this.aims = new Aims(plan);
     this.manualLeases = new ManualLeases(this.cluster.calendar);
     this.log = new RunLog(() => this.cluster.calendar.nowMs);
