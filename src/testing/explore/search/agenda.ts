@@ -17,7 +17,7 @@ import type { RunOutcome } from '../run/run.js';
 import type { FaultKind } from '../types.js';
 import { findCause, listAftermaths } from './aftermaths.js';
 import { describeApproaches, listDirectedPairs } from './directed-pairs.js';
-import { isDistinct, listForms } from './fault-forms.js';
+import { describeTickEffect, isDistinct, listForms } from './fault-forms.js';
 import { Footprints } from './footprints.js';
 import { Samples } from './samples.js';
 import { chooseOccurrences, groupByKind, KindCatalog, type Target } from './targets.js';
@@ -40,6 +40,7 @@ export class Agenda {
   private required: Trial[] = [];
   private readonly plannedSituations = new Set<string>();
   private readonly failedPlanCountBySituation = new Map<string, number>();
+  private readonly tickEffects = new Set<string>();
   private readonly refusals = new Set<string>();
   private readonly excludedKinds: readonly FaultKind[];
   private readonly isThorough: boolean;
@@ -213,6 +214,10 @@ export class Agenda {
     const chosen = chooseOccurrences(occurrences);
     for (const [index, target] of chosen.entries()) {
       for (const form of this.listForms(target, index)) {
+        const effect = describeTickEffect(form, target);
+        // A request of the user's keeps its own trial, because the directed pairs depend on it.
+        if (effect !== undefined && this.tickEffects.has(effect) && !target.hasOwnKey) continue;
+        if (effect !== undefined) this.tickEffects.add(effect);
         this.required.push(
           toTrial(target, form, rankOf(form, target) + (index === 0 ? 0 : rankOffsets.laterOccurrence)),
         );

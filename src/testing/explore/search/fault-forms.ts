@@ -1,6 +1,7 @@
 // Says which faults are worth trying at a request.
 
 import type { FaultForm } from '../plan.js';
+import type { FaultKind } from '../types.js';
 import type { Target } from './targets.js';
 
 export interface FormContext {
@@ -11,6 +12,7 @@ export interface FormContext {
 }
 
 const longOutages = ['freeze', 'cutOff', 'noResponse'] as const;
+const tickWideKinds: readonly FaultKind[] = ['crashBefore', 'freeze', 'cutOff', 'compaction', 'deploy', 'failover'];
 
 export function listForms(target: Target, context: FormContext): FaultForm[] {
   if (target.recorded.role === 'webhook') {
@@ -37,6 +39,15 @@ export function isDistinct(
     variant === undefined &&
     (kind === 'slow' || kind === 'deploy' || kind === longOutages[occurrence % longOutages.length])
   );
+}
+
+/**
+ * Names what the fault does, if that is the same at every request that an instance sends in one tick. It stops the
+ * instance or its network before any of them has left.
+ */
+export function describeTickEffect({ kind, variant }: FaultForm, { recorded }: Target): string | undefined {
+  if (variant !== undefined || !tickWideKinds.includes(kind)) return undefined;
+  return `${kind} ${recorded.hostName} ${recorded.sentAtMs}`;
 }
 
 /** The faults that stop a process or a network. */

@@ -11,7 +11,7 @@ export const poolSizeMax = 12;
 /** Each fault may cost a task one of its five attempts. */
 const faultsPerWorkMax = 4;
 /** After this many misses a trial must be the first of its pool, and after one more it runs alone. */
-const missesMax = 2;
+export const missesMax = 2;
 /** How many of the best trials are ordered by their conflicts. */
 const comparedMax = 150;
 

@@ -11,7 +11,7 @@ import { Agenda } from './agenda.js';
 import { runBaseline } from './baseline.js';
 import { Coverage } from './coverage.js';
 import { explainFailure } from './diagnosis.js';
-import { fillPool, poolSizeMax, type Pool } from './pools.js';
+import { fillPool, missesMax, poolSizeMax, type Pool } from './pools.js';
 import type { Runner } from './runner.js';
 import { toPlan, type Trial } from './trials.js';
 
@@ -115,9 +115,11 @@ class Search {
     coverage.addFired(fired);
     for (const trial of pool) {
       if (fired.includes(trial)) continue;
-      trial.missCount++;
       // Its first fault has fired in an undisturbed run, so no other trial has kept the next from firing.
-      const isOwnMiss = outcome.hits[0]?.chain === trial.chain && outcome.refusal === undefined && trial.missCount > 1;
+      const isOwnMiss = outcome.hits[0]?.chain === trial.chain && outcome.refusal === undefined && trial.missCount > 0;
+      // A later fault that misses was usually blamed on the wrong earlier one, which only the start of a pool can show.
+      const hasBegun = outcome.hits.some(({ chain }) => chain === trial.chain) && outcome.refusal === undefined;
+      trial.missCount = Math.max(trial.missCount + 1, hasBegun ? missesMax : 0);
       if (pool.length === 1 || isOwnMiss) coverage.addDropped(agenda.abandon(trial));
     }
     agenda.learnFrom(fired, outcome);

@@ -66,7 +66,10 @@ export class KindCatalog {
   private findKind(recorded: RecordedRequest, names: KeyNames, isRecovery: boolean): RequestKind | undefined {
     const { service = scenarioName, role, steps, callSite } = recorded;
     const describe = (shapeOf: (key: string) => string): string => {
-      const texts = steps.map((step) => names.name(step)?.kind ?? `${step.verb} ${shapeOf(step.key)}`.trim());
+      // A lease is known to be a lock's only if the lock was then requested, which a fault can prevent.
+      const texts = steps.map((step) =>
+        step.key === '' ? step.verb : (names.name(step)?.kind ?? `${step.verb} ${shapeOf(step.key)}`.trim()),
+      );
       return [...new Set(texts.filter((text) => text !== ''))].slice(0, 4).join(', ') || 'bookkeeping of the kit';
     };
     // The kit's background work has a line of the user's on its stack only by chance.
