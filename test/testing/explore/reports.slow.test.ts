@@ -93,16 +93,18 @@ describe('a failure', () => {
     expect(stale.message).toMatch(/^the replay is out of date: its fault crashAfter no longer fires/);
   });
 
-  test('that a replay of 0.9.0 names sees a lease expire on time', async () => {
-    const faults = [{ kind: 'crashBefore', at: 'shop: put sold', nth: 1 }] as const;
-    for (const ttlMs of [5_000, 5_150, 5_300]) {
-      const scenario: Scenario = async (world) => {
-        const startMs = Date.now();
-        await world.service('shop', (kv) => kv)((kv) => kv.withLock('till', () => kv.put('sold', '1'), { ttlMs }));
-        expect(Date.now() - startMs - ttlMs).toBeLessThan(250);
-      };
-      await search(scenario, { replay: { seed: 1, nodes: 1, outageMs: 15_000, faults } });
-    }
+  test.each([
+    [5_000, 5_200],
+    [5_150, 5_300],
+    [5_300, 5_500],
+  ])('that 0.9.0 has saved sees a TTL of %i ms expire when it did in that release', async (ttlMs, takenOverMs) => {
+    const faults = [{ kind: 'crashAfter', at: 'shop: lock till/*', nth: 1 }] as const;
+    const scenario: Scenario = async (world) => {
+      const startMs = Date.now();
+      await world.service('shop', (kv) => kv)((kv) => kv.withLock('till', () => kv.put('sold', '1'), { ttlMs }));
+      expect(Date.now() - startMs).toBeCloseTo(takenOverMs, -2);
+    };
+    await search(scenario, { replay: { seed: 1, nodes: 1, outageMs: 15_000, faults } });
   });
 
   test.each<[string, (kv: Kvorum) => unknown]>([
