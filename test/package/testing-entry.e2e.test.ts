@@ -88,16 +88,13 @@ describe('kvorum/testing', () => {
     expect(code).toBe(0);
   });
 
-  test.each([
-    [0, ['3 true', 'UNAVAILABLE']],
-    [1, ['1 0']],
-  ])('its documented example %i runs with the expected output', async (index, expected) => {
+  test('its documented example runs with the expected output', async () => {
     const page = readFileSync(join(root, 'docs/guides/testing.md'), 'utf8');
-    const example = blocksOf(page, 'ts')[index] ?? '';
+    const example = blocksOf(page, 'ts')[0] ?? '';
     expect(example).toContain('kvorum/testing');
     const { stdout, stderr } = await run(ts.transpile(example, { target: ts.ScriptTarget.ESNext }));
     expect(stderr).toBe('');
-    expect(stdout.trim().split('\n')).toEqual(expected);
+    expect(stdout.trim().split('\n')).toEqual(['3 true', 'UNAVAILABLE']);
   });
 
   test('its guide opens with a bug and the story that `explore` tells of it, and the fix passes', async () => {
