@@ -7,6 +7,7 @@ import { cleanUpAll } from '../../e2e/processes.js';
 import { buildOf, previousRelease, releases } from '../builds.js';
 import { listDifferences } from './differences.js';
 import { bursts } from './programs/bursts.js';
+import { defaults } from './programs/defaults.js';
 import { explore } from './programs/explore.js';
 import { gateways } from './programs/gateways.js';
 import { kit } from './programs/kit.js';
@@ -22,6 +23,7 @@ import { Run } from './run.js';
 afterEach(cleanUpAll);
 
 const programs = [
+  defaults,
   bursts,
   outage,
   slowLink,
