@@ -24,10 +24,6 @@ export const runs = {
       'large --keys 500000 --rounds 3 --steps settle,put,get,page,list,backup,restart,replace,delete-part,restore',
     trial: '--keys 10000 --rounds 1',
   },
-  pages: {
-    command: 'large --keys 500000 --members 1 --seconds 4 --steps put,get,page,hot-get --rounds 2',
-    trial: '--keys 10000 --rounds 1',
-  },
   pagesBeyondIndex: {
     command: 'large --keys 1500000 --members 1 --seconds 4 --steps page',
     trial: '--keys 10000',
@@ -93,8 +89,8 @@ export const tables: Readonly<Record<string, Table>> = {
   pages: {
     comparison: { title: 'Pages of 20 keys, etcd API', peer: 'etcd' },
     rows: [
-      rate('pages', 'page: requests/s', 'pages/s of 500,000 keys, within the index'),
-      rate('pagesBeyondIndex', 'page: requests/s', 'pages/s of 1,500,000 keys, beyond the index'),
+      rate('large', 'page: requests/s', 'pages/s of 500,000 keys, within the index'),
+      rate('pagesBeyondIndex', 'page: requests/s', 'pages/s of 1,500,000 keys on one member, beyond the index'),
     ],
   },
   recovery: {
@@ -166,7 +162,7 @@ export const tables: Readonly<Record<string, Table>> = {
 export const headlines: readonly Row[] = [
   rate('fleet', 'put, separate: requests/s', 'puts/s of 64 services, each with its own TLS connections'),
   rate('fleet', 'get, separate: requests/s', 'linearizable gets/s of those services'),
-  rate('pages', 'page: requests/s', 'pages/s of 20 keys from one member with 500,000, through the etcd API'),
+  rate('large', 'page: requests/s', 'pages/s of 20 keys from a store of 500,000, through the etcd API'),
   cost('failover', 'pause ms at a round trip of 0 ms', "write pause after the leader's process is killed, ms"),
 ];
 
