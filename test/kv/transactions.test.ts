@@ -94,6 +94,27 @@ describe('a transaction', () => {
     expect(resultsOf(bench, operation, bench.run(operation)).map(({ count }) => count)).toEqual([0, 1]);
   });
 
+  it('counts the keys of its last range delete without reading that range', () => {
+    const bench = new Bench();
+    bench.runAll(['a1', 'a2', 'b1', 'b2', 'b3', 'b4'].map((key) => put(key, '1')));
+    const deletes = [deleteRange('a', 'b'), del('b4'), deleteRange('a2', 'c')].map(step);
+    const operation = txn([], [step(put('x', '1')), ...deletes, step(put('y', '1')), count('z'), get('b1')]);
+    const reading = readStepResults(operation, bench.run(operation) as CachedResult, (key, revision) =>
+      bench.machine.getWithinBudget(key, revision, 1_000),
+    );
+    const readStarts = [];
+    let next = reading.next();
+    for (; next.done !== true; next = reading.next(bench.range(next.value))) readStarts.push(next.value.start);
+    expect(next.value.map(({ count, records }) => `${count} ${records.length}`)).toEqual([
+      '2 0',
+      '1 0',
+      '3 0',
+      '0 1',
+      '0 0',
+    ]);
+    expect(readStarts).toEqual(['a']);
+  });
+
   it('evaluates all compares, including nested ones, against the prior state', () => {
     const bench = new Bench();
     bench.run(put('stock', '1'));

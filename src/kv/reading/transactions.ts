@@ -62,7 +62,8 @@ export function* readStepResults(
   const steps = executedSteps(operation, path ?? '');
   const otherwise = verifiesDeletes ? 'verified' : 'read';
   const deleteCounts = before < revision && hasEveryStepChangedItsKey(steps, count) ? 'known' : otherwise;
-  return yield* new StepResultReader(before, revision, new TransactionReader(readNow), deleteCounts).readResults(steps);
+  const reader = new StepResultReader(before, revision, new TransactionReader(readNow), deleteCounts);
+  return yield* reader.readResults(steps, before < revision ? count : undefined);
 }
 
 /** Apart from a range delete, a step changes at most one key, so the total can prove that each has changed one. */
@@ -217,10 +218,18 @@ class StepResultReader {
     this.reader = reader;
   }
 
-  *readResults(steps: readonly LeafStep[]): ReadCoroutine<StepResult[]> {
+  /**
+   * `totalChangedCount` is the number of keys that the transaction has changed. The last deleting step accounts for
+   * the rest of that total, so its range need not be read, which takes longer than deleting it.
+   */
+  *readResults(steps: readonly LeafStep[], totalChangedCount?: number): ReadCoroutine<StepResult[]> {
     const results: StepResult[] = [];
-    for (const step of steps) {
-      const result = yield* this.readStepResult(step);
+    const lastDeleteIndex = steps.findLastIndex(({ kind }) => kind === 'delete' || kind === 'deleteRange');
+    for (const [index, step] of steps.entries()) {
+      const result =
+        index === lastDeleteIndex && step.kind === 'deleteRange' && totalChangedCount !== undefined
+          ? this.deriveRangeDelete(step, totalChangedCount - steps.slice(index).filter(writesValue).length)
+          : yield* this.readStepResult(step);
       if (result !== undefined) results.push(result);
       this.changedCount += writesValue(step) ? 1 : (result?.count ?? 0);
     }
@@ -261,6 +270,12 @@ class StepResultReader {
       default:
         return assertNever(step);
     }
+  }
+
+  private deriveRangeDelete(span: KeySpan, changedCountAfter: number): StepResult {
+    this.deletedSpans.push(span);
+    // The difference can be negative if the total is that of another write with the same sequence number.
+    return { count: Math.max(0, changedCountAfter - this.changedCount), more: false, records: [] };
   }
 
   private *countDeletedKey(key: ByteString): ReadCoroutine<number> {
