@@ -211,7 +211,10 @@ export interface Log<Schemas extends EventSchemas = EventSchemas> {
     events: readonly NewEvent<Schemas>[],
     options: AppendOptions,
   ): Promise<{ readonly version: number; readonly position: string; readonly ids: readonly string[] }>;
-  /** Reads a stream in order. Iteration fails with INVALID_VALUE at an event that does not fit its schema. */
+  /**
+   * Reads a stream in order. Iteration fails with INVALID_VALUE at an event that does not fit its schema, and with
+   * CONFLICT if the retention deletes the stream meanwhile.
+   */
   read(stream: string, options?: ReadStreamOptions): AsyncIterable<Recorded<Schemas>>;
   /**
    * Removes the data of a stream's events, and returns how many had any. Ids and versions stay, and followers
@@ -222,6 +225,7 @@ export interface Log<Schemas extends EventSchemas = EventSchemas> {
    * Declares a stream finished. It is deleted once the log's retention has passed since the first call with this
    * version and every follower has passed its events, unless it is appended to meanwhile. Its name then counts as new,
    * so `expected: 0` succeeds again, and new followers do not see its events. Fails with CONFLICT as `append` does.
+   * A stream of more than 1,000 events is deleted in parts. Meanwhile it reads as empty, and appends fail with CONFLICT.
    */
   finish(stream: string, options: FinishOptions): Promise<void>;
   /** Returns the log's retention in milliseconds; `Infinity` if it keeps everything. */
