@@ -27,6 +27,10 @@ test('the API pages name no experimental export, so no stable declaration needs 
   expect(names.filter((name) => new RegExp(`\\b${name}\\b`).test(shown))).toEqual([]);
 });
 
+test('the API pages show no internal member', () => {
+  expect(pages.flatMap(({ text }) => text.match(/@internal|gcScale|progressBatchCount/g) ?? [])).toEqual([]);
+});
+
 test('the index links the API page of every entry point', async () => {
   const links = pages.map(({ name, page }) => `[${code(name)}](reference/${page})`);
   await expectSections('README.md', { api: `The API, by entry point: ${links.join(', ')}.` });

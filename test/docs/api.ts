@@ -90,15 +90,28 @@ function commentOf(symbol: ts.Symbol): string {
   return paragraphs([summaryOf(symbol), ...new Set(tags)]);
 }
 
+const isInternal = (node: ts.Node): boolean => ts.getJSDocTags(node).some(({ tagName }) => tagName.text === 'internal');
+
+/** The source of a node up to `end`, without the `@internal` members of the types in it. */
+function publicTextOf(node: ts.Node, end = node.end): string {
+  const { text } = node.getSourceFile();
+  let [kept, from] = ['', node.getStart()];
+  const visit = (child: ts.Node): void => {
+    if (child.pos >= end) return;
+    if (ts.isTypeElement(child) && isInternal(child)) [kept, from] = [kept + text.slice(from, child.pos), child.end];
+    else child.forEachChild(visit);
+  };
+  node.forEachChild(visit);
+  return kept + text.slice(from, end);
+}
+
 /** The source of a declaration without its body, initializer or members. */
 function signatureOf(node: ts.Declaration): string {
   let end = node.end;
   if (ts.isClassDeclaration(node) || ts.isInterfaceDeclaration(node)) end = node.members.pos - 1;
   else if (ts.isVariableDeclaration(node)) end = (node.type ?? node.name).end;
   else if (ts.isFunctionLike(node) && 'body' in node && node.body !== undefined) end = node.body.pos;
-  const text = node
-    .getSourceFile()
-    .text.slice(node.getStart(), end)
+  const text = publicTextOf(node, end)
     .trim()
     .replace(/^export |;$/g, '');
   if (ts.isVariableDeclaration(node)) return `const ${text}`;
@@ -126,7 +139,7 @@ function membersOf(owner: ts.Symbol): ts.Symbol[] {
     ({ name, declarations: [node] = [] }) => {
       if (node === undefined || !node.getSourceFile().fileName.startsWith(`${root}src/`)) return false;
       if (name.startsWith('#') || ts.getCombinedModifierFlags(node) & hidden) return false;
-      if (ts.getJSDocTags(node).some(({ tagName }) => tagName.text === 'internal')) return false;
+      if (isInternal(node)) return false;
       if (isImplementer === true && ts.getJSDocCommentsAndTags(node).length === 0) return false;
       const parentName = ts.getNameOfDeclaration(node.parent as ts.Declaration);
       const parent = parentName && checker.getSymbolAtLocation(parentName);
@@ -141,7 +154,8 @@ const nameOf = ({ name, declarations }: ts.Symbol): string =>
 
 function propertyRow(property: ts.Symbol): string[] {
   const node = property.declarations?.[0];
-  const written = node !== undefined && 'type' in node ? (node.type as ts.TypeNode | undefined)?.getText() : undefined;
+  const typeNode = node !== undefined && 'type' in node ? (node.type as ts.TypeNode | undefined) : undefined;
+  const written = typeNode && publicTextOf(typeNode);
   const type = (written ?? checker.typeToString(checker.getTypeOfSymbol(property))).replace(/\/\*\*[^]*?\*\//g, '');
   const mark = property.flags & ts.SymbolFlags.Optional ? '?' : '';
   return [code(nameOf(property) + mark), code(withoutAliases(type)), summaryOf(property)];

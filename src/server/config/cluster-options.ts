@@ -27,7 +27,9 @@ export function withClusterDefaults({ listenOf = new Map(), node = {}, ...rest }
   const groups = (Object.keys(nodeSettings) as SettingGroup[]).map(
     (group) => [group, { ...defaultNodeConfig[group], ...node[group] }] as const,
   );
-  const merged = { ...defaultNodeConfig, ...node, ...Object.fromEntries(groups) } as NodeConfig;
+  // The simulator's own fields have no default and are not validated, so a program cannot set them.
+  const given = Object.entries(node).filter(([name]) => Object.hasOwn(defaultNodeConfig, name));
+  const merged = { ...defaultNodeConfig, ...Object.fromEntries([...given, ...groups]) } as NodeConfig;
   const raft = { ...merged.raft, ...resolveChangedRaftTimeouts(node.raft) };
   const connectionStreamsMax =
     node.limits?.connectionStreamsMax ?? defaultConnectionStreamsMax(node.limits?.streamsMax);
