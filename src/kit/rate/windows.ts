@@ -17,7 +17,7 @@ interface Demand {
  * The keys outlive their window by this much. A request that is delayed, as by a failover, carries an old time, and would
  * begin the same window again if the keys were gone.
  */
-const lingerMs = 60_000;
+export const windowLingerMs = 60_000;
 const exhaustedIdsMax = 10_000;
 
 export class RateWindows {
@@ -57,7 +57,7 @@ export class RateWindows {
   async #count({ id, cost, limit }: Demand, options: CallOptions): Promise<RateDecision | undefined> {
     const { endKey, countKey } = this.#keysOf(id);
     const nowMs = this.#clock.leaderMs();
-    const ttlMs = this.#windowMs + lingerMs;
+    const ttlMs = this.#windowMs + windowLingerMs;
     try {
       const { succeeded, results } = await this.#kv.txn(
         {

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
-import { task } from '../../../src/kit/index.js';
+import { rateLimiter, task } from '../../../src/kit/index.js';
 import type { ExploreFault, FaultKind, PartnerFailure, Scenario } from '../../../src/testing/index.js';
 import { failureOf, faultsOf, only, replayOf, runOnce, search } from './searches.js';
 
@@ -207,6 +207,18 @@ describe('a webhook', () => {
     const error = await failureOf(scenario, only(fault.split('/')[0] as FaultKind));
     expect(faultsOf(error)).toEqual([fault]);
     expect((await failureOf(scenario, { replay: replayOf(error) })).message).toMatch(story);
+  });
+
+  test.each([30_000, 120_000])("is repeated after a rate limiter's window of %i ms", async (windowMs) => {
+    const addOncePerWindow = async (kv: Kvorum, version: number) => {
+      const { allowed } = await rateLimiter(kv, 'seen/', { limit: 1, windowMs }).take(String(version));
+      if (allowed) await kv.increment('plan', version);
+    };
+    const error = await failureOf(subscription(addOncePerWindow, '3'), only('webhookRepeat'));
+    expect(faultsOf(error)).toEqual(['webhookRepeat/long']);
+    // The margin is 5 s, and up to 5 s by which the TTL of the keys is rounded up.
+    expect(replayOf(error).outageMs).toBeGreaterThanOrEqual(windowMs + 5_000);
+    expect(replayOf(error).outageMs).toBeLessThanOrEqual(windowMs + 10_000);
   });
 
   test('that keeps the newest version passes', async () => {

@@ -199,16 +199,46 @@ describe('a pass', () => {
     expect(lines.at(-1)).toBe(result.summary);
   });
 
-  test("aims no fault at a lock's search of its queue", async () => {
+  test("aims faults at the user's reads under the name of a lock, but not at the lock's search of its queue", async () => {
+    const reads = new Set<string>();
     const scenario: Scenario = async (world) => {
       const call = world.service('app', (kv) => kv);
-      await call((kv) => kv.withLock('till', async () => void (await kv.range({ prefix: 'till/a' }).all())));
-      await call(async (kv) => void (await kv.get('till/x')));
+      const contend = (kv: Kvorum) => kv.withLock('orders', () => kv.clock.sleep(100));
+      const holding = call((kv) => kv.withLock('orders', () => kv.clock.sleep(2_000)));
+      await world.kv.clock.sleep(500);
+      // Without history, a contender that has not read the whole queue must search its keys.
+      await world.kv.compact((await world.kv.put('other', '')).revision);
+      const observe = (kv: Kvorum): Kvorum => {
+        const [txn, changesSince] = [kv.txn.bind(kv), kv.changesSince.bind(kv)];
+        kv.txn = (request, options) => (request.success?.length === 17 && reads.add('keys'), txn(request, options));
+        kv.changesSince = (position, options) => (reads.add('history'), changesSince(position, options));
+        return kv;
+      };
+      await Promise.all([holding, ...Array.from({ length: 8 }, () => call((kv) => contend(observe(kv))))]);
+      await call(async (kv) => {
+        const { revision } = await kv.put('other', '');
+        await kv.get('orders/42');
+        await kv.range({ prefix: 'orders/' }).all();
+        await kv.changesSince({ revision }, { prefix: 'orders/' });
+      });
     };
-    const { tried } = await search(scenario, { ...only('slow'), runs: 8, thorough: true });
-    expect(tried.map(({ request }) => request).filter((request) => request.includes('till/'))).toEqual([
-      'app: get till/x',
+    const { tried } = await search(scenario, only('slow'));
+    expect([...reads].sort()).toEqual(['history', 'keys']);
+    const hitReads = tried.filter(({ request }) => /orders\/|check who/.test(request));
+    expect(hitReads.map(({ request, faults }) => `${faults.join()} at ${request}`).sort()).toEqual([
+      'slow at app: changes orders/',
+      'slow at app: get orders/*',
+      'slow at app: range orders/',
     ]);
+  });
+
+  test.each([false, true])('with thorough: %s, says whether it left out a fault of the same tick', async (thorough) => {
+    const scenario: Scenario = (world) =>
+      world.service('app', (kv) => kv)((kv) => kv.withLock('till', () => undefined));
+    const { tried, summary } = await search(scenario, { ...only('crashBefore'), runs: 3, thorough });
+    const second = thorough ? 'app: request the lock *' : 'app: revoke a lease';
+    expect(tried.slice(0, 2).map(({ request }) => request)).toEqual(['app: take a lease', second]);
+    expect(summary.includes('Not tried: some kinds of fault at the writes of locks and of the kit')).toBe(!thorough);
   });
 
   test('names the faults during recovery that it has dropped', async () => {
@@ -242,7 +272,7 @@ describe('a pass', () => {
     expect(summary.includes('Not tried: some kinds of fault at the writes of locks and of the kit')).toBe(isReduced);
   });
 
-  test("has outages that outlast the user's TTLs, even on a lease of the rate limiter, but not the limiter's own", async () => {
+  test("has outages that outlast the user's TTLs, even on a lease of the rate limiter, but not the limiter's keys", async () => {
     const outageMsWith = async (write: (kv: Kvorum) => unknown): Promise<number> => {
       const scenario: Scenario = (world) =>
         world.service(

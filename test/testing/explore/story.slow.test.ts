@@ -5,6 +5,8 @@ import { expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Kvorum } from '../../../src/client/index.js';
 import { log, once, task } from '../../../src/kit/index.js';
+import { LogKeys } from '../../../src/kit/log/layout.js';
+import { sealValue } from '../../../src/kit/log/trim-streams.js';
 import type { FaultKind, Scenario } from '../../../src/testing/index.js';
 import { failureOf, only, replayOf } from './searches.js';
 
@@ -109,7 +111,7 @@ const kitOf = (kv: Kvorum) => ({
 test.each<[string, (kit: ReturnType<typeof kitOf>) => Promise<unknown>]>([
   ['record welcome as cancelled in mails/', ({ mails }) => mails.purge({ group: 'acme' })],
   ['remove schedule digest in mails/', ({ mails }) => mails.unschedule('digest')],
-  ['pause group acme in mails/', ({ mails }) => mails.pause({ group: 'acme' })],
+  ['set group acme to paused in mails/', ({ mails }) => mails.pause({ group: 'acme' })],
   ['remove the record of acme/r1 in requests/', ({ requests }) => requests.purge('acme/')],
   ['erase events of stream acme in events/', ({ events }) => events.erase('acme')],
 ])("the kit's write that says %j is shown, however many writes the run has", async (line, remove) => {
@@ -127,6 +129,53 @@ test.each<[string, (kit: ReturnType<typeof kitOf>) => Promise<unknown>]>([
   });
   expect(message).toContain(line);
   expect(message).toContain('less related lines are left out');
+});
+
+/** The story of a short run, with every step. */
+async function storyOf(act: (kit: ReturnType<typeof kitOf>) => Promise<unknown>): Promise<string> {
+  const scenario: Scenario = async (world) => {
+    await world.service('mail', kitOf)(act);
+    assert.fail('the end');
+  };
+  return (await failureOf(scenario, { fullStory: true })).message;
+}
+
+test('equal events of one append are all shown, and their erasure once', async () => {
+  const story = await storyOf(async ({ events }) => {
+    const joined = { type: 'Joined', data: null } as const;
+    await events.append('acme', [joined, joined], { expected: 0 });
+    await events.erase('acme');
+  });
+  expect(story.match(/\w+ event[^,\n]* stream acme/g)).toEqual([
+    'append event "Joined" to stream acme',
+    'append event "Joined" to stream acme',
+    'erase events of stream acme',
+  ]);
+});
+
+test('a change of limits is shown by the state that it leaves', async () => {
+  const story = await storyOf(async ({ mails }) => {
+    await mails.start(null);
+    await mails.pause();
+    await mails.limit({ running: 5 });
+    await mails.resume();
+  });
+  expect(story.match(/(?<=set the queue to ).*?(?= in mails)/g)).toEqual([
+    'paused',
+    'paused with limits',
+    'unpaused with limits',
+  ]);
+});
+
+test("the retention's seal of a stream is no erasure", async () => {
+  const scenario: Scenario = async (world) => {
+    const call = world.service('mail', kitOf);
+    await call(({ events }) => events.append('acme', [{ type: 'Joined', data: null }], { expected: 0 }));
+    await world.kv.put(new LogKeys('events/').streamSealKey('acme'), sealValue);
+    assert.fail('the end');
+  };
+  const { message } = await failureOf(scenario, { fullStory: true });
+  expect(message.match(/\w+ event[^,\n]* stream acme/g)).toEqual(['append event "Joined" to stream acme']);
 });
 
 test('of many removals, the story shows the one whose record was missed later, and keeps other lines', async () => {

@@ -2,6 +2,7 @@
 
 import { asBuffer, type ByteString } from '../../../base/bytes.js';
 import { findServicePrefix, KeyClassifier, type KitKey } from '../../../kit/overview/key-classifier.js';
+import type { RecordedRequest } from '../run/events.js';
 import { formatKey, type Step } from './steps.js';
 
 export interface StepName {
@@ -31,7 +32,7 @@ const lockWords: Readonly<Record<string, string>> = {
   'revoke a lease': 'release the lock %',
 };
 
-const lockReadVerbs = new Set(['changes', 'range', 'get']);
+const hexDigits = [...'0123456789abcdef'];
 
 const journalWords: Readonly<Record<string, string>> = {
   begin: 'begins',
@@ -51,8 +52,11 @@ function describeRecord({ outcome }: Header): string {
   return typeof outcome === 'string' && outcome !== 'dead' ? `record % as ${outcome}` : '';
 }
 
-function describeLimits({ isPaused, running }: Header, owner: string): string {
-  return isPaused === true || running === 0 ? `pause ${owner}` : `set the limits of ${owner}`;
+/** `limit`, `pause` and `resume` all write the whole record, which shows only the resulting state. */
+function describeLimits({ isPaused, running, starts }: Header, owner: string): string {
+  const state = isPaused === true || running === 0 ? 'paused' : 'unpaused';
+  const hasLimits = (running !== undefined && running !== 0) || starts !== undefined;
+  return `set ${owner} to ${state}${hasLimits ? ' with limits' : ''}`;
 }
 
 const queueRules: readonly Rule[] = [
@@ -75,7 +79,9 @@ const queueRules: readonly Rule[] = [
   [/^w\//, 'put', ({ isClosing }) => (isClosing === true ? 'stop taking tasks' : 'register as a worker')],
 ];
 
-function describeStreamEvent({ type, erased }: Header): string {
+function describeStreamEvent({ id, type, erased }: Header): string {
+  // The seal of a stream that the retention is deleting has the form of an erased event without an id.
+  if (erased === true && id === '') return '';
   return erased === true ? 'erase events of stream %' : `append event "${String(type)}" to stream %`;
 }
 
@@ -90,7 +96,7 @@ const logRules: readonly Rule[] = [
 ];
 
 /** Matches the words of the rules that remove or stop something. */
-const removalPattern = /^(?:remove|erase|cancel|pause) |^record % as (?:cancelled|discarded)/;
+const removalPattern = /^(?:remove|erase|cancel) |^set .* to paused|^record % as (?:cancelled|discarded)/;
 /** The keys of one task have one id, whatever their directory. */
 const subjectPattern = /^(?:(cron|gl|s)|t|j|m|run|dead|cancel)\/([^\0]+)/;
 
@@ -101,15 +107,24 @@ export class KeyNames {
   private readonly lockQueues = new Set<ByteString>();
   private readonly lockByKey = new Map<ByteString, ByteString>();
   private readonly lockByLease = new Map<number | undefined, ByteString>();
+  private readonly nameByQueueRead = new Map<Step, StepName>();
 
-  learn({ verb, key, value, leaseId }: Step): void {
-    if (verb === 'lock') {
-      const lock = key.slice(0, key.lastIndexOf('/'));
-      this.lockQueues.add(`${lock}/`);
-      this.lockByKey.set(key, lock);
-      this.lockByLease.set(leaseId, lock);
+  /** The requests must come in the order in which they were sent. */
+  learn(recorded: RecordedRequest): void {
+    const { steps } = recorded;
+    for (const { verb, key, value, leaseId } of steps) {
+      if (verb === 'lock') {
+        const lock = key.slice(0, key.lastIndexOf('/'));
+        this.lockQueues.add(`${lock}/`);
+        this.lockByKey.set(key, lock);
+        this.lockByLease.set(leaseId, lock);
+      }
+      if (value !== undefined) this.kitKeys.learn(key, startOf(value));
     }
-    if (value !== undefined) this.kitKeys.learn(key, startOf(value));
+    const queue = findSearchedPrefix(recorded);
+    if (queue === undefined || !this.lockQueues.has(queue)) return;
+    for (const [at, step] of steps.entries())
+      this.nameByQueueRead.set(step, fillIn(at === 0 ? 'check who holds the lock %' : '', queue.slice(0, -1)));
   }
 
   isDeadLetter({ verb, key }: Step): boolean {
@@ -126,14 +141,24 @@ export class KeyNames {
   name(step: Step): StepName | undefined {
     const lock = step.key === '' ? this.lockByLease.get(step.leaseId) : this.lockByKey.get(step.key);
     if (lock !== undefined) return fillIn(lockWords[step.verb] ?? '', lock);
-    // A contender searches the queue by the first digits of the lease ids.
-    const queue = lockReadVerbs.has(step.verb) ? step.key.replace(/[\da-f]*$/, '') : '';
-    if (this.lockQueues.has(queue)) return fillIn('check who holds the lock %', queue.slice(0, -1));
+    if (this.nameByQueueRead.has(step)) return this.nameByQueueRead.get(step);
     const service = step.value && findServicePrefix(step.key, startOf(step.value));
     if (service !== undefined) return fillIn('register under %', service);
     const kitKey = this.kitKeys.classify(step.key);
     return kitKey && applyRules(step, kitKey);
   }
+}
+
+/**
+ * The prefix, if the request has a form in which a contender looks for earlier ones (`earlier-contenders.ts`). The key alone
+ * does not show that, because the user's own keys may be under the name of a lock.
+ */
+function findSearchedPrefix({ steps, hasTimeout }: RecordedRequest): ByteString | undefined {
+  const last = steps.at(-1);
+  if (last?.verb === 'changes') return hasTimeout ? undefined : last.key;
+  if (last?.verb !== 'get' || steps.length !== hexDigits.length + 1) return undefined;
+  const isSearch = hexDigits.every((digit, at) => steps[at]?.verb === 'range' && steps[at].key === last.key + digit);
+  return isSearch ? last.key.replace(/[\da-f]*$/, '') : undefined;
 }
 
 function startOf(value: Uint8Array): string {

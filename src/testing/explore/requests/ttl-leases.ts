@@ -1,19 +1,25 @@
 // Finds the leases whose expiry can change what a service does.
 
 import type { EngineRequest } from '../../../client/engine/requests.js';
+import { windowLingerMs } from '../../../kit/rate/windows.js';
 import type { TransactionOperation } from '../../../kv/commands.js';
 import { allSteps } from '../../../kv/operations/transactions/walk.js';
 
-/**
- * The leases that a request attaches keys to. It leaves out those of the kit's rate limiter, whose keys outlive their
- * window by a minute and then expire without an effect.
- */
-export function listAttachedLeaseIds(request: EngineRequest): number[] {
+export interface AttachedLease {
+  readonly id: number;
+  /** How long the keys stay after they have lost their effect. Those of the kit's rate limiter outlive their window. */
+  readonly lingerMs: number;
+}
+
+/** The leases that a request attaches keys to. */
+export function listAttachedLeases(request: EngineRequest): AttachedLease[] {
   if (request.kind !== 'write' && request.kind !== 'transaction') return [];
   const { operation } = request;
-  if (operation.kind === 'put') return operation.leaseId === undefined ? [] : [operation.leaseId];
-  if (operation.kind !== 'transaction' || isRateWindow(operation)) return [];
-  return [...allSteps(operation)].flatMap((step) => ('leaseId' in step ? (step.leaseId ?? []) : []));
+  if (operation.kind === 'put') return operation.leaseId === undefined ? [] : [{ id: operation.leaseId, lingerMs: 0 }];
+  if (operation.kind !== 'transaction') return [];
+  const lingerMs = isRateWindow(operation) ? windowLingerMs : 0;
+  const ids = [...allSteps(operation)].flatMap((step) => ('leaseId' in step ? (step.leaseId ?? []) : []));
+  return ids.map((id) => ({ id, lingerMs }));
 }
 
 /** It adds to the count of the current window, or else writes the end and the count of a new one. */

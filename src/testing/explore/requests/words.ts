@@ -19,7 +19,7 @@ export const comparedMax = 100;
 
 export function learnKeyNames(requests: readonly RecordedRequest[]): KeyNames {
   const names = new KeyNames();
-  for (const { steps } of requests) for (const step of steps) names.learn(step);
+  for (const recorded of requests) names.learn(recorded);
   return names;
 }
 
@@ -55,9 +55,12 @@ export class RequestWords {
 
   /** Empty if all steps are the bookkeeping of the kit. If there are too many, the user's own keys are kept. */
   describeSteps(steps: readonly Step[], replaced?: ValuesByKey): string {
-    // One change of the kit's, such as the removal of a stream, may take many keys.
-    const byText = Map.groupBy(steps, (step) => this.names.name(step)?.text ?? step);
-    const visible = [...byText].flatMap(([text, alike]) => (text === '' ? [] : alike.slice(0, 1)));
+    // One removal, such as that of a stream, may take many keys. Other steps with equal words are separate changes.
+    const changes = Map.groupBy(steps, (step) => {
+      const name = this.names.name(step);
+      return name?.isRemoval === true || name?.text === '' ? name.text : step;
+    });
+    const visible = [...changes].flatMap(([text, alike]) => (text === '' ? [] : alike.slice(0, 1)));
     const kept = new Set([...new Set([...this.listOwnSteps(visible), ...visible])].slice(0, this.stepsShownMax));
     const texts = visible.filter((step) => kept.has(step)).map((step) => this.describeStep(step, replaced));
     const hiddenCount = visible.length - kept.size;

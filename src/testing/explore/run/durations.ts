@@ -36,6 +36,12 @@ export class Durations {
     else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, ttlMs);
   }
 
+  /** The end of a rate limiter's window deletes no key, so it matters only to the length of an outage. */
+  addRateWindow(windowMs: number): void {
+    if (windowMs < outageMsMax) this.longestLimitMs = Math.max(this.longestLimitMs, windowMs);
+    else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, windowMs);
+  }
+
   addTimeout(timeoutMs: number): void {
     if (timeoutMs <= outlastedMsMax) this.longestLimitMs = Math.max(this.longestLimitMs, timeoutMs);
   }

@@ -22,6 +22,8 @@ export interface RecordedRequest extends RequestSteps {
   readonly nthInWork: number;
   /** In simulated time, without skips. */
   readonly sentAtMs: number;
+  /** Whether a request to the cluster has a time limit. Those of a waiter for a lock have none. */
+  hasTimeout?: boolean;
   endedAtMs?: number;
   readonly callSite: CallSite | undefined;
   readonly firedFaultCount: number;

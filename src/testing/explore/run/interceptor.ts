@@ -2,10 +2,11 @@
 
 import { toBytes } from '../../../base/bytes.js';
 import type { EngineCallback, EngineRequest } from '../../../client/engine/requests.js';
+import { noTimeout } from '../../../client/recipes/retry-txn.js';
 import { currentWork, findCallSite, scenarioName } from '../globals/host.js';
 import { outlastedMsMax } from '../plan.js';
 import { hasSucceeded, toAddress, toSteps, type RequestSteps, type Step } from '../requests/steps.js';
-import { listAttachedLeaseIds } from '../requests/ttl-leases.js';
+import { listAttachedLeases } from '../requests/ttl-leases.js';
 import type { ExploreFault } from '../types.js';
 import type { Submission } from './client.js';
 import type { Attempt } from '../globals/work.js';
@@ -53,6 +54,7 @@ export class Interceptor {
     }
     const watchers = steps.role === 'write' ? this.findWatchers(steps) : [];
     const recorded = this.record(request, steps, sender ?? scenarioName, watchers);
+    recorded.hasTimeout = submission.timeoutMs < noTimeout.timeoutMs;
     const recordResult: EngineCallback = (result) => {
       recorded.result = result;
       recorded.endedAtMs = stage.cluster.nowMs;
@@ -141,9 +143,11 @@ export class Interceptor {
   private observeDurations(request: EngineRequest, timeoutMs: number, sender: Instance | undefined): void {
     const { durations, cluster, leases } = this.stage;
     durations.addTimeout(timeoutMs);
-    for (const id of listAttachedLeaseIds(request)) {
+    for (const { id, lingerMs } of listAttachedLeases(request)) {
       const keyTtlMs = this.ttlMsByLease.get(id);
-      if (keyTtlMs !== undefined) durations.addTtl(keyTtlMs, true);
+      if (keyTtlMs === undefined) continue;
+      if (lingerMs > 0) durations.addRateWindow(keyTtlMs - lingerMs);
+      else durations.addTtl(keyTtlMs, true);
     }
     if (request.kind !== 'write' || request.operation.kind !== 'grantLease') return;
     const { leaseId, ttlMs, holdsTtlKeys } = request.operation;

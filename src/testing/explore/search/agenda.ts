@@ -214,9 +214,12 @@ export class Agenda {
     const chosen = chooseOccurrences(occurrences);
     for (const [index, target] of chosen.entries()) {
       for (const form of this.listForms(target, index)) {
-        const effect = describeTickEffect(form, target);
+        const effect = this.isThorough ? undefined : describeTickEffect(form, target);
         // A request of the user's keeps its own trial, because the directed pairs depend on it.
-        if (effect !== undefined && this.tickEffects.has(effect) && !target.hasOwnKey) continue;
+        if (effect !== undefined && this.tickEffects.has(effect) && !target.hasOwnKey) {
+          this.hasReducedForms = true;
+          continue;
+        }
         if (effect !== undefined) this.tickEffects.add(effect);
         this.required.push(
           toTrial(target, form, rankOf(form, target) + (index === 0 ? 0 : rankOffsets.laterOccurrence)),
