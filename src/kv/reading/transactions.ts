@@ -48,7 +48,7 @@ const pageRecordsMax = 1_000;
  *
  * A transaction that reuses the sequence number of another write gets that write's result without being
  * executed. Its delete steps would then report how many keys exist, even to a user who has only write access.
- * With `verifiesDeletes`, no count depends on a key that the other write did not delete.
+ * With `verifiesDeletes`, the counts depend only on what the other write changed.
  */
 export function* readStepResults(
   operation: TransactionOperation,

@@ -289,6 +289,15 @@ describe('a pass', () => {
     expect(await outageMsWith((kv) => kv.increment('a', 1, { ttlMs: 61_000 }))).toBeGreaterThan(61_000);
   });
 
+  test("names a rate limiter's window that no outage outlasts, and does not call it a TTL", async () => {
+    const scenario: Scenario = (world) =>
+      world.service('app', (kv) => rateLimiter(kv, 'rates/', { limit: 5, windowMs: 600_000 }))((rates) =>
+        rates.take('ada'),
+      );
+    const { summary } = await search(scenario, { runs: 1 });
+    expect(summary.match(/although .*/g)).toEqual(['although a rate limiter has a longer window.']);
+  });
+
   test.each([
     ['never', false, 'Not tried: what an instance does after an outage'],
     ['only before its call', true, 'Not tried: any fault at 1 write after the last world.settle()'],

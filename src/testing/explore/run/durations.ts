@@ -13,6 +13,8 @@ export class Durations {
   excessiveTtlMs: number | undefined;
   /** The shortest timer that no outage outlasts. */
   excessiveTimerMs: number | undefined;
+  /** Whether a rate limiter has a window that no outage outlasts. */
+  hasExcessiveWindow = false;
   shortestTtlMs = Infinity;
   private longestLimitMs = defaultCallTimeoutMs;
   private longestTimerMs = 0;
@@ -39,7 +41,7 @@ export class Durations {
   /** The end of a rate limiter's window deletes no key, so it matters only to the length of an outage. */
   addRateWindow(windowMs: number): void {
     if (windowMs < outageMsMax) this.longestLimitMs = Math.max(this.longestLimitMs, windowMs);
-    else this.excessiveTtlMs = Math.min(this.excessiveTtlMs ?? Infinity, windowMs);
+    else this.hasExcessiveWindow = true;
   }
 
   addTimeout(timeoutMs: number): void {

@@ -24,6 +24,7 @@ export class Coverage {
   private readonly firedIds = new Set<string>();
   private readonly outageMs: number;
   private excessiveTtlMs: number | undefined;
+  private hasExcessiveWindow: boolean;
   private uncaughtError: string | undefined;
   private readonly isLogTruncated: boolean;
   private readonly sleptMs: number;
@@ -41,6 +42,7 @@ export class Coverage {
       .filter((name) => !log.requests.some(({ service, handlesSigterm }) => service === name && handlesSigterm));
     this.outageMs = durations.outageMs;
     this.excessiveTtlMs = durations.excessiveTtlMs;
+    this.hasExcessiveWindow = durations.hasExcessiveWindow;
     this.isLogTruncated = log.isTruncated;
     this.hasSettled = settledRequestCount !== undefined;
     this.lateWriteCount = log.requests
@@ -68,6 +70,7 @@ export class Coverage {
   addRun({ plan, durations, uncaughtError }: RunOutcome): void {
     this.hasPooled ||= isPool(plan);
     this.excessiveTtlMs ??= durations.excessiveTtlMs;
+    this.hasExcessiveWindow ||= durations.hasExcessiveWindow;
     this.uncaughtError ??= uncaughtError;
   }
 
@@ -121,6 +124,7 @@ export class Coverage {
         `any fault at ${countOf(this.lateWriteCount, 'write')} after the last world.settle(). To include such writes, call it again after them.`,
       excessiveTtlMs !== undefined &&
         `outages over ${outageMsMax / 1_000} s, although a TTL of ${Math.round(excessiveTtlMs / 1_000)} s is in use.`,
+      this.hasExcessiveWindow && `outages over ${outageMsMax / 1_000} s, although a rate limiter has a longer window.`,
       agenda.catalog.isFull && `the kinds of request after the first ${kindsMax}.`,
       this.isLogTruncated && 'the requests at the end of the scenario, which makes too many; shorten it.',
       servicesWithoutShutdown.length > 0 &&
