@@ -195,7 +195,8 @@ func run(given command) {
 	case "open":
 		sockets = make([]net.Conn, given.Count)
 		inParallel(given.Count, 64, func(number int) {
-			socket, err := open(number, given, time.Minute)
+			// A node serves the newest handshake first, so one of the first connections can wait for all the others.
+			socket, err := open(number, given, 10*time.Minute)
 			must(err)
 			sockets[number] = socket
 		})
