@@ -671,7 +671,10 @@ export interface PutResult {
 
 /** The result of `getTtl`. */
 export interface KeyTtl {
-  /** The time until the key's TTL or lease ends, unless that is renewed; `null` if the key does not expire. */
+  /**
+   * The time until the key's TTL or lease ends, unless that is renewed; `null` if the key does not expire. A TTL is
+   * rounded up by as much as 5%, so this can exceed the key's `ttlMs`.
+   */
   readonly remainingMs: number | null;
   /** The revision of the key's last write, for `ifRevision`. */
   readonly modRevision: Revision;

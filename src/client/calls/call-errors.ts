@@ -3,6 +3,7 @@
 
 import { fromByteString, type ByteString } from '../../base/bytes.js';
 import { isErrorCode, KvorumError } from '../../base/errors.js';
+import { countOf } from '../../base/plural.js';
 import type { ClientOperation, Revision } from '../../kv/commands.js';
 import type { WriteResponse } from '../../wire/clients/responses.js';
 import type { EngineRequest, EngineResult, EngineWrite } from '../engine/requests.js';
@@ -67,7 +68,7 @@ export function withUpdateContext(error: KvorumError, key: ByteString): KvorumEr
 export function withConflictCount(error: KvorumError, conflicts: number): KvorumError {
   if (error.code !== 'TIMEOUT' || conflicts === 0) return error;
   const { outcome, details, cause } = error;
-  const message = `${error.message}; before that, the call lost time to contention: it conflicted with other writes ${conflicts} times`;
+  const message = `${error.message}; before that, the call lost time to contention: it conflicted with other writes ${countOf(conflicts, 'time')}`;
   return new KvorumError('TIMEOUT', message, { outcome, details: { ...details, conflicts }, cause });
 }
 

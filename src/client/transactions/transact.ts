@@ -7,6 +7,7 @@ import type { ByteString } from '../../base/bytes.js';
 import { formatKey, withConflictCount } from '../calls/call-errors.js';
 import { sleepRandom } from '../runtime/clock.js';
 import { KvorumError } from '../../base/errors.js';
+import { countOf } from '../../base/plural.js';
 import type { ClientEngine } from '../engine/engine.js';
 import { limitScope } from '../calls/key-waiters.js';
 import { WaitScope } from '../calls/wait-scope.js';
@@ -198,7 +199,7 @@ class TransactCall<T> implements TransactContext {
     const names = changed.map(({ key, readRevision, revision }) => `${key} (read at ${readRevision}, now ${revision})`);
     const what = names.length === 0 ? 'a range that it read' : names.join(', ');
     const late = timeout === undefined ? '' : `, and did not finish within ${this.#limits.timeoutMs} ms`;
-    const message = `transact: conflicted with other writes ${attempts} times, most recently on ${what}${late}; nothing was changed`;
+    const message = `transact: conflicted with other writes ${countOf(attempts, 'time')}, most recently on ${what}${late}; nothing was changed`;
     const details = { operation: 'transact', reason: 'contention', attempts, changed };
     return new KvorumError('CONFLICT', message, { details, cause: timeout });
   }

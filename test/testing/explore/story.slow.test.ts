@@ -289,3 +289,28 @@ test('ids that begin with the same time do not look the same', async () => {
   const ids = ['1', '2'].map((last) => `018bcfe5-6800-7000-8000-00000000000${last}`);
   expect((await linesAbout(ids)).slice(0, 2)).toEqual(['018bcfe5…0001', '018bcfe5…0002']);
 });
+
+test('a call and its retry at one instance are told apart, and the closing words name no others', async () => {
+  const scenario: Scenario = async (world) => {
+    let charges = 0;
+    const psp = world.partner('psp', {
+      find: () => Promise.resolve(charges > 0 ? 'paid' : undefined),
+      charge: () => Promise.resolve(++charges),
+    });
+    const start = (kv: Kvorum) => async () => {
+      await kv.put('orders/1', 'reserved');
+      if ((await psp.find()) === undefined) await psp.charge();
+    };
+    await world.service('shop', start, { instances: 1 })((pay) => pay());
+    await world.settle();
+    assert.equal(charges, 1);
+  };
+  const { message } = await failureOf(scenario, only('freeze'));
+  expect(message.match(/call 1, try \d +shop#1 +call psp.find\(\) → \w+/g)?.sort()).toEqual([
+    'call 1, try 1  shop#1    call psp.find() → undefined',
+    'call 1, try 2  shop#1    call psp.find() → undefined',
+  ]);
+  expect(message).toMatch(
+    /^While shop#1 was frozen, no other request was executed\. .* Its caller also retried the call\.$/m,
+  );
+});

@@ -6,6 +6,7 @@ import { isAction } from '../requests/steps.js';
 import { compactedWatchText } from '../run/client.js';
 import { hasChangedState, type RecordedRequest, type RunEvent } from '../run/events.js';
 import { resumingText } from '../run/faults.js';
+import { wakingText } from '../run/instance.js';
 import { graceMs } from '../run/lifecycle.js';
 import type { RunOutcome } from '../run/run.js';
 import type { ExploreFault, FaultKind } from '../types.js';
@@ -31,7 +32,7 @@ const explainByKind: Readonly<Record<FaultKind, Explain>> = {
       ? ['The cluster executed this request, but the code after it never ran.']
       : ['This request changed nothing, and the code after it never ran.'];
   },
-  freeze: (context) => [explainOthers(context), explainLocks(context), explainWaking(context)],
+  freeze: explainFreeze,
   noResponse: (context) => [explainLostResponse(context), explainLocks(context)],
   cutOff: explainCutOff,
   compaction: explainCompaction,
@@ -89,11 +90,24 @@ function listChanges(events: readonly RunEvent[]): RecordedRequest[] {
   );
 }
 
-function explainOthers({ recorded: { attempt }, events }: Context): string {
-  const retry = events.find((event) => event.type === 'retry' && event.attempt?.call === attempt?.call);
-  return retry === undefined
-    ? 'While it was frozen, the others went on.'
-    : 'While it was frozen, the others went on, and its caller gave up and retried the call.';
+function explainFreeze(context: Context): (string | false)[] {
+  const { recorded, events } = context;
+  const { hostName, attempt } = recorded;
+  const wakes = events.findIndex(
+    (event) => event.type === 'turn' && event.text === wakingText && event.hostName === hostName,
+  );
+  const meanwhile = events.slice(0, wakes < 0 ? undefined : wakes);
+  const isRetry = (event: RunEvent): boolean => event.type === 'retry' && event.attempt?.call === attempt?.call;
+  const others = meanwhile.some((event) => event.type === 'result' && event.hostName !== hostName)
+    ? 'the others went on'
+    : 'no other request was executed';
+  const wasRetried = meanwhile.some(isRetry);
+  return [
+    `While ${hostName} was frozen, ${others}${wasRetried ? ', and its caller gave up and retried the call' : ''}.`,
+    explainLocks(context),
+    explainWaking(context),
+    !wasRetried && events.some(isRetry) && 'Its caller also retried the call.',
+  ];
 }
 
 function explainLocks({ fault, recorded, outcome: { log, durations } }: Context): string | false {

@@ -59,10 +59,8 @@ export function tellStory(outcome: RunOutcome, errorText: string, isFull: boolea
     shown.map(({ event }) => (event.atMs / 1_000).toFixed(3).padStart(8)),
     'padStart',
   );
-  const calls = align(
-    shown.map(({ event: { attempt } }) => (attempt && hasSeveralCalls ? `call ${attempt.call.number}  ` : '')),
-    'padEnd',
-  );
+  const shownEvents = shown.map(({ event }) => event);
+  const calls = align(labelCalls(shownEvents, hasSeveralCalls), 'padEnd');
   const names = align(
     shown.map(({ event }) => event.hostName),
     'padEnd',
@@ -184,5 +182,19 @@ function dropRepetitions(lines: readonly Line[]): Line[] {
     if (isIdempotent === true && recent.includes(text)) return false;
     recentTextsByHost.set(event.hostName, isIdempotent === true ? [...recent.slice(-3), text] : []);
     return true;
+  });
+}
+
+/** Attempts are numbered only where an instance has run several of one call, because its name does not tell those apart. */
+function labelCalls(events: readonly RunEvent[], hasSeveralCalls: boolean): string[] {
+  const keyOf = ({ attempt, hostName }: RunEvent): string => `${attempt?.call.id} ${hostName}`;
+  const served = events.filter(({ type }) => type !== 'call' && type !== 'retry');
+  const lastAttempts = new Map(served.map((event) => [keyOf(event), event.attempt]));
+  const repeatedKeys = new Set(served.filter((event) => event.attempt !== lastAttempts.get(keyOf(event))).map(keyOf));
+  return events.map((event) => {
+    if (event.attempt === undefined) return '';
+    const { call, index } = event.attempt;
+    if (repeatedKeys.has(keyOf(event))) return `call ${call.number}, try ${index + 1}  `;
+    return hasSeveralCalls ? `call ${call.number}  ` : '';
   });
 }

@@ -30,5 +30,5 @@ export function describeArguments(args: readonly unknown[]): string {
 
 export function describeOutcome(outcome: PromiseSettledResult<unknown>, isForStory: boolean): string {
   if (outcome.status === 'rejected') return `the error "${describeError(outcome.reason)}"`;
-  return outcome.value === undefined || !isForStory ? 'ok' : describeArguments([outcome.value]);
+  return isForStory ? describeArguments([outcome.value]) : 'ok';
 }

@@ -10,6 +10,8 @@ import { createClient, ExploreEngine, type Submission } from './client.js';
 import { Lifecycle } from './lifecycle.js';
 import type { Stage } from './stage.js';
 
+export const wakingText = 'wakes up and goes on';
+
 export interface InstanceOptions {
   readonly name: string;
   readonly service: string;
@@ -163,7 +165,7 @@ export class Instance {
     stage.disturbFor(durationMs);
     this.options.director.setTimer(durationMs, () => {
       if (host.isDead) return;
-      stage.log.add(host.name, { type: 'turn', text: 'wakes up and goes on' });
+      stage.log.add(host.name, { type: 'turn', text: wakingText });
       engine.heldActions = undefined;
       // The code goes on where it stopped, before any timer or message can tell it how late it is.
       host.process.resume('messagesFirst');

@@ -83,8 +83,8 @@ export class Coverage {
     const recoveryCount = tried.filter(({ isRecovery }) => isRecovery).length;
     const lines = [
       `explore: ${countOf(this.runCount, 'run')} passed, ${this.combinationCount} of them with several faults.`,
-      `  Tried: ${firedKinds.join(', ') || 'no fault'} at ${countOf(tried.length, 'kind')} of request, ` +
-        `${recoveryCount} of them only during recovery. Outages lasted ${this.outageMs / 1_000} s.`,
+      `  Tried: ${firedKinds.join(', ') || 'no fault'} at ${countOf(tried.length, 'kind')} of request` +
+        `${recoveryCount > 0 ? `, ${recoveryCount} of them only during recovery` : ''}. Outages lasted ${this.outageMs / 1_000} s.`,
       ...untried.map((text) => `  Not tried: ${text}`),
       ...(this.uncaughtError === undefined
         ? []

@@ -1,5 +1,6 @@
 // The search: it runs the agenda's trials, several to a run, until one fails alone or the budget is used up.
 
+import { countOf } from '../../../base/plural.js';
 import { invalidArgumentError } from '../../../client/arguments.js';
 import type { ExploreSettings } from '../options.js';
 import type { RunPlan } from '../plan.js';
@@ -60,7 +61,7 @@ class Search {
       const pool = fillPool(choice, this.poolSize);
       if (choice !== required) agenda.samples.add(choice.filter((trial) => !pool.includes(trial)));
       coverage.runCount++;
-      this.runner.activity = `at run ${coverage.runCount}, with ${required.length} planned faults left`;
+      this.runner.activity = `at run ${coverage.runCount}, with ${countOf(required.length, 'planned fault')} left`;
       if (await this.examine(pool, true)) this.poolSize = Math.max(poolSizeMin, this.poolSize - 1);
     }
     return coverage.toResult(agenda, excludedKinds);
