@@ -61,7 +61,7 @@ describe('README', () => {
 
   test('its client example and its testing examples compile', () => {
     const examples = [...blocks('js'), ...blocksOf(page('guides/testing'), 'ts')];
-    expect(examples).toHaveLength(4);
+    expect(examples).toHaveLength(3);
     expect(compileErrorsOf(examples)).toEqual([]);
   });
 

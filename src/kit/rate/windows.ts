@@ -5,6 +5,7 @@ import { KvorumError } from '../../base/errors.js';
 import type { CallOptions, Entry, Kvorum } from '../../client/index.js';
 import { checkSignal, checkTimeout, WaitScope } from '../../client/internal.js';
 import { ClusterClock } from '../common/cluster-clock.js';
+import { kitLimits } from '../common/limits.js';
 import type { RateDecision } from './types.js';
 
 interface Demand {
@@ -13,11 +14,6 @@ interface Demand {
   readonly limit: number;
 }
 
-/**
- * The keys outlive their window by this much. A request that is delayed, as by a failover, carries an old time, and would
- * begin the same window again if the keys were gone.
- */
-export const windowLingerMs = 60_000;
 const exhaustedIdsMax = 10_000;
 
 export class RateWindows {
@@ -57,7 +53,7 @@ export class RateWindows {
   async #count({ id, cost, limit }: Demand, options: CallOptions): Promise<RateDecision | undefined> {
     const { endKey, countKey } = this.#keysOf(id);
     const nowMs = this.#clock.leaderMs();
-    const ttlMs = this.#windowMs + windowLingerMs;
+    const ttlMs = this.#windowMs + kitLimits.rateWindowLingerMs;
     try {
       const { succeeded, results } = await this.#kv.txn(
         {
