@@ -13,11 +13,6 @@ export const kitLimits = {
    */
   keepMsMin: 600_000,
   keepMsDefault: 86_400_000,
-  /**
-   * A rate limiter's keys outlive their window by this much. A request that is delayed, as by a failover, carries an old
-   * time, and would begin the same window again if the keys were gone.
-   */
-  rateWindowLingerMs: 60_000,
   /** The longest delay of a timer. */
   delayMsMax: 2 ** 31 - 1,
 } as const;

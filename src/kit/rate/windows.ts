@@ -2,10 +2,10 @@
 // `<id>/count` what the window has allowed. One transaction either begins a window or adds to the count, within the limit.
 
 import { KvorumError } from '../../base/errors.js';
+import { rateWindowLingerMs } from '../../base/rate-window.js';
 import type { CallOptions, Entry, Kvorum } from '../../client/index.js';
 import { checkSignal, checkTimeout, WaitScope } from '../../client/internal.js';
 import { ClusterClock } from '../common/cluster-clock.js';
-import { kitLimits } from '../common/limits.js';
 import type { RateDecision } from './types.js';
 
 interface Demand {
@@ -53,7 +53,7 @@ export class RateWindows {
   async #count({ id, cost, limit }: Demand, options: CallOptions): Promise<RateDecision | undefined> {
     const { endKey, countKey } = this.#keysOf(id);
     const nowMs = this.#clock.leaderMs();
-    const ttlMs = this.#windowMs + kitLimits.rateWindowLingerMs;
+    const ttlMs = this.#windowMs + rateWindowLingerMs;
     try {
       const { succeeded, results } = await this.#kv.txn(
         {

@@ -150,8 +150,8 @@ export class KeyNames {
 }
 
 /**
- * The prefix, if the request has a form in which a contender looks for earlier ones (`earlier-contenders.ts`). The key alone
- * does not show that, because the user's own keys may be under the name of a lock.
+ * The prefix, if the request has a form in which a contender looks for earlier ones (`client/recipes/earlier-contenders.ts`).
+ * The key alone does not show that, because the user's own keys may be under the name of a lock.
  */
 function findSearchedPrefix({ steps, hasTimeout }: RecordedRequest): ByteString | undefined {
   const last = steps.at(-1);

@@ -1,7 +1,7 @@
 // Finds the leases whose expiry can change what a service does.
 
+import { rateWindowLingerMs } from '../../../base/rate-window.js';
 import type { EngineRequest } from '../../../client/engine/requests.js';
-import { kitLimits } from '../../../kit/common/limits.js';
 import type { TransactionOperation } from '../../../kv/commands.js';
 import { allSteps } from '../../../kv/operations/transactions/walk.js';
 
@@ -17,7 +17,7 @@ export function listAttachedLeases(request: EngineRequest): AttachedLease[] {
   const { operation } = request;
   if (operation.kind === 'put') return operation.leaseId === undefined ? [] : [{ id: operation.leaseId, lingerMs: 0 }];
   if (operation.kind !== 'transaction') return [];
-  const lingerMs = isRateWindow(operation) ? kitLimits.rateWindowLingerMs : 0;
+  const lingerMs = isRateWindow(operation) ? rateWindowLingerMs : 0;
   const ids = [...allSteps(operation)].flatMap((step) => ('leaseId' in step ? (step.leaseId ?? []) : []));
   return ids.map((id) => ({ id, lingerMs }));
 }
