@@ -55,12 +55,13 @@ describe('the order', () => {
   });
 
   test.each<[string, (at: number) => StartOptions, StartOptions, number, number]>([
-    ['slow tasks', () => ({ group: 'large' }), { group: 'small' }, 200, 1],
-    ['instant tasks', () => ({ group: 'large' }), { group: 'small' }, 0, 2],
-    ['tasks with ordering keys', (at) => ({ group: 'large', key: `${at}` }), { group: 'small', key: 's' }, 200, 1],
-    ['tasks without a group', () => ({}), { group: 'small' }, 200, 1],
-    ['ordering keys without a group', (at) => ({ key: `${at}` }), { priority: 1, key: 's' }, 200, 1],
-  ])('a small tenant waits for few rounds behind %s', async (_, large, small, durationMs, roundsMax) => {
+    ['slow tasks', () => ({ group: 'large' }), { group: 'small' }, 200, 8],
+    // Quick workers are offered two rounds in advance, and the large group can then have its turn first.
+    ['instant tasks', () => ({ group: 'large' }), { group: 'small' }, 0, 2 * 8 + 1],
+    ['tasks with ordering keys', (at) => ({ group: 'large', key: `${at}` }), { group: 'small', key: 's' }, 200, 8],
+    ['tasks without a group', () => ({}), { group: 'small' }, 200, 8],
+    ['ordering keys without a group', (at) => ({ key: `${at}` }), { priority: 1, key: 's' }, 200, 8],
+  ])('a small tenant waits for few rounds behind %s', async (_, large, small, durationMs, aheadMax) => {
     await using f = await setUp();
     await startAll(
       f,
@@ -71,7 +72,7 @@ describe('the order', () => {
     await f.jobs.start('small', small);
     const startedAt = order.length;
     await f.c.waitFor(() => order.includes('small'));
-    expect(order.indexOf('small') - startedAt).toBeLessThanOrEqual(8 * roundsMax);
+    expect(order.indexOf('small') - startedAt).toBeLessThanOrEqual(aheadMax);
     expect(f.errors).toEqual([]);
   });
 

@@ -119,7 +119,7 @@ test.each(kitSeeds(iterations(2, 0)))(
   async (seed) => {
     await using w = await Workload.start(seed);
     const running = seed % 2 === 1 ? 4 : undefined;
-    await task(w.kv, 'jobs/', { input: Job }).limit({ running });
+    await task(w.kv, 'jobs/', { input: Job }).limit({ running: running ?? null });
     let isOver = false;
     const sending = sendMessages(w, () => isOver);
     await w.run((kv) => {
