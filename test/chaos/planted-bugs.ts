@@ -49,7 +49,7 @@ export const plantedBugs = {
     programs: programs.shop,
     file: 'service.js',
     find: 'kv.batch(writes, { guard: lock })',
-    replace: 'kv.batch(writes)',
+    replace: 'kv.batch(writes, { guard: null })',
     symptom: /^invoices\/\d+ was issued \d+ times$/m,
   },
   watch: {
