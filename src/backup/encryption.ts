@@ -1,6 +1,7 @@
 // Encrypts and decrypts backups as streams, in the age format. A recipient is a public key, and an identity is a
 // private key. No message quotes a key, because a private one may have been given by mistake.
 
+import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTick } from 'node:timers/promises';
 import type { Decrypter, Encrypter } from 'age-encryption';
 import { KvorumError } from '../base/errors.js';
@@ -27,7 +28,7 @@ export async function checkRecipients(recipients: readonly string[], setting: st
     }
   }
   // Each recipient gets the same file key, so the weakest one decides.
-  const postQuantumCount = recipients.filter((recipient) => /^age1(tag)?pq1/.test(recipient)).length;
+  const postQuantumCount = recipients.filter(isPostQuantum).length;
   if (postQuantumCount > 0 && postQuantumCount < recipients.length) {
     throw new KvorumError(
       'CONFIG',
@@ -138,10 +139,19 @@ async function createEncrypter(recipients: readonly string[], clusterId?: string
   const age = await import('age-encryption');
   const encrypter = new age.Encrypter();
   for (const recipient of recipients) encrypter.addRecipient(recipient);
-  if (clusterId !== undefined) {
-    encrypter.addRecipient({ wrapFileKey: () => [new age.Stanza([clusterStanzaType, clusterId], new Uint8Array())] });
+  if (clusterId === undefined) return encrypter;
+  // A stanza can be added only as a recipient. The library takes an unknown type for post-quantum and refuses a mix
+  // of kinds, so beside ordinary keys this recipient also has an X25519 stanza, of random bytes that no key opens.
+  const stanzas = [new age.Stanza([clusterStanzaType, clusterId], new Uint8Array())];
+  if (!recipients.some(isPostQuantum)) {
+    stanzas.push(new age.Stanza(['X25519', randomBytes(32).toBase64({ omitPadding: true })], randomBytes(32)));
   }
+  encrypter.addRecipient({ wrapFileKey: () => stanzas });
   return encrypter;
+}
+
+function isPostQuantum(recipient: string): boolean {
+  return /^age1(tag)?pq1/.test(recipient);
 }
 
 async function createDecrypter(identities: readonly string[]): Promise<Decrypter> {

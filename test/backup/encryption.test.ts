@@ -2,12 +2,13 @@
 
 import { randomBytes } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { expect, test } from 'vitest';
+import { findClusterId } from '../../src/backup/age-header.js';
 import { checkIdentities, checkRecipients, decryptBackup, encryptBackup } from '../../src/backup/encryption.js';
 
 const blockBytes = 65_536;
-const [identity, other] = [await generateIdentity(), await generateIdentity()];
+const [identity, other] = [await generateX25519Identity(), await generateX25519Identity()];
 const recipient = await identityToRecipient(identity);
 
 async function* split(bytes: Buffer, size = 100_000, onRead?: (at: number) => void): AsyncGenerator<Uint8Array> {
@@ -37,6 +38,19 @@ test.each([
 ])('%i bytes are decrypted from chunks of %i', async (length, size) => {
   const bytes = content.subarray(0, length);
   expect((await decrypt(await encrypt(bytes), [other, identity], size)).equals(bytes)).toBe(true);
+});
+
+test.each([
+  ['ordinary', generateX25519Identity, true],
+  ['post-quantum', generateHybridIdentity, false],
+])('a backup for %s keys names its cluster, and each key opens it', async (_, generate, hasX25519) => {
+  const identities = [await generate(), await generate()];
+  const recipients = await Promise.all(identities.map((key) => identityToRecipient(key)));
+  const encrypted = await buffer(encryptBackup(split(content), recipients, 'cluster'));
+  expect(findClusterId(encrypted)).toBe('cluster');
+  expect(encrypted.includes('\n-> X25519 ')).toBe(hasX25519);
+  for (const key of identities) expect((await decrypt(encrypted, [key])).equals(content)).toBe(true);
+  await expect(decrypt(encrypted, [other])).rejects.toThrow('wrong key');
 });
 
 test('a file that is not encrypted passes through', async () => {

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { Command } from 'commander';
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
 import { runInspect, runVerify } from '../../src/cli/backups/inspection.js';
@@ -13,7 +13,7 @@ import { readIdentities, readRecipients, type RecipientFlags } from '../../src/c
 import { backupOf, emptyHeader } from '../backup/samples.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'kvorum-keys-'));
-const [oldKey, newKey] = [await generateIdentity(), await generateIdentity()];
+const [oldKey, newKey] = [await generateX25519Identity(), await generateX25519Identity()];
 const [oldRecipient, newRecipient] = [await identityToRecipient(oldKey), await identityToRecipient(newKey)];
 
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -5,7 +5,7 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader } from '../../src/client/index.js';
 import { rankingLines } from '../../src/cli/backups/ranking.js';
@@ -155,7 +155,7 @@ describe('a file that is already a backup', () => {
   });
 
   test('is replaced by a later one of its cluster, and an encrypted one names its cluster', async () => {
-    const recipients = [await identityToRecipient(await generateIdentity())];
+    const recipients = [await identityToRecipient(await generateX25519Identity())];
     for (const more of [{}, { recipients }]) expect(await saveOver({}, { savedMs: 7 }, more)).toBe('replaced');
     expect(await saveOver({ clusterId: 'real' }, {}, { recipients })).toContain('is a backup of cluster real');
   });

@@ -4,7 +4,7 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { parse } from 'yaml';
 import type { KvorumClient } from '../../../src/client/index.js';
@@ -30,7 +30,7 @@ type Variables = Record<string, string>;
 
 const page = readPage('operations/offsite.md');
 const unit = readFileSync(join(root, 'deploy/systemd/kvorum-offsite.service'), 'utf8');
-const identity = await generateIdentity();
+const identity = await generateX25519Identity();
 const recipient = await identityToRecipient(identity);
 /** Larger than one read from a socket, so that an upload can be cut in the middle. */
 const largeValue = randomBytes(300_000);

@@ -3,7 +3,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { ConnectOptions, KvorumClient } from '../../../src/client/index.js';
 import {
@@ -192,7 +192,7 @@ describeWithProgram('kube-controller-manager', 'the chart under real controllers
   });
 
   test('a restore runs once, whichever volumes are lost later', async () => {
-    const [path, identity, source] = [temporaryDirectory(), await generateIdentity(), await startSingleNode()];
+    const [path, identity, source] = [temporaryDirectory(), await generateX25519Identity(), await startSingleNode()];
     await source.client.put('key', 'saved');
     const save = ['backup', 'save', join(path, 'b.age'), '--recipient', await identityToRecipient(identity)];
     await succeeds(runCommand(save, { environment: source.environment }));

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { encryptBackup } from '../../../src/backup/encryption.js';
 import { BlockSpool } from '../../../src/backup/block-spool.js';
@@ -247,7 +247,7 @@ test('a restore verifies in its data directory, because TMPDIR may be read-only'
 });
 
 test('encrypted backups need their key', async () => {
-  const identity = await generateIdentity();
+  const identity = await generateX25519Identity();
   const recipients = [await identityToRecipient(identity)];
   const encrypted = await buffer(encryptBackup(Readable.from([history['20.backup']]), recipients));
   const directory = directoryOf({ '20.backup.age': encrypted });

@@ -6,7 +6,7 @@ import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { generateIdentity, identityToRecipient } from 'age-encryption';
+import { generateX25519Identity, identityToRecipient } from 'age-encryption';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { BackupEncoder } from '../../../src/backup/encoder.js';
 import type { BackupHeader } from '../../../src/backup/header.js';
@@ -48,7 +48,7 @@ function directoryAt(directory: string, given: Partial<BackupDirectoryOptions> =
 }
 
 describe('encrypted backups', async () => {
-  const recipients = [await identityToRecipient(await generateIdentity())];
+  const recipients = [await identityToRecipient(await generateX25519Identity())];
 
   test('an invalid backup is detected without the private key, and gets no name', async () => {
     const path = mkdtempSync(join(root, 'd'));
