@@ -246,6 +246,11 @@ export const snapshotMutants: readonly Mutant[] = [
   {
     id: 'N10',
     name: 'segments are removed before the new start of the log is durable',
+    // Few seeds cut the power between the removal and the sync. The test cuts it after every change of the disk.
+    test: {
+      file: 'test/storage/wal-base.slow.test.ts',
+      name: 'recovers the last durable base, whichever older segments survive',
+    },
     edits: [
       {
         file: 'storage/wal/wal.ts',
