@@ -7,15 +7,18 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, test } from 'vitest';
-import { isFullRun } from '../iterations.js';
-import { until } from '../waiting.js';
+import { isFullRun, iterations } from '../iterations.js';
+import { testTimeoutMs, until } from '../waiting.js';
 import { cleanUpAll, onCleanup, startProgram, startSingleNode, untilPrints } from './processes.js';
 
 const cwd = fileURLToPath(new URL('../../examples/control-plane', import.meta.url));
 
 afterAll(cleanUpAll);
 
-test.each(['guarantees.test.js', 'explore.test.js'])('%s passes', async (file) => {
+// The whole search takes minutes of CPU time in one process, which shares the cores with the clusters of other tests.
+const timeout = testTimeoutMs * iterations(4, 1);
+
+test.each(['guarantees.test.js', 'explore.test.js'])('%s passes', { timeout }, async (file) => {
   const environment = { RUNS: isFullRun ? '' : '12' };
   const result = await startProgram(process.execPath, ['--test-reporter=tap', file], { cwd, environment }).result;
   expect(result.stdout).toMatch(/^# pass [1-9]\d*\n# fail 0$/m);
