@@ -3,7 +3,8 @@
 //   npm run bench:run -- sustained [--workloads puts,batches,...] [--minutes N] [--interval-seconds 60]
 //                                  [--clients N] [--keys N] [--value-bytes N] [--backups] [--build DIRECTORY] [--etcd]
 //
-// Each workload keeps its live data constant, and gets three new nodes. `puts` runs for 30 minutes, and the others for 10.
+// Each workload keeps its live data constant, and gets three new nodes. `puts` runs for 30 minutes, `large` for 35,
+// and the others for 10.
 //
 //   puts      256 writers overwrite 100,000 keys of 256 bytes
 //   batches   8 writers overwrite 20,000 keys of 32 bytes, in batches of 100

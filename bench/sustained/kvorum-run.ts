@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { mebibyte } from '../../src/base/settings.js';
+import { measureMemory } from '../../src/cli/bench/processes.js';
 import { MetricSamples } from '../../src/cli/doctor/samples.js';
 import type { KvorumClient } from '../../src/client/index.js';
 import { defaultNodeConfig } from '../../src/server/config/node-config.js';
@@ -12,7 +13,6 @@ import type { System } from '../etcd-systems.js';
 import { cpuSteal } from '../machine.js';
 import { RepeatedBackups } from './backups.js';
 import { keepsGrowing, samplesMin } from './levelling.js';
-import { measureNodeMemory } from './memory.js';
 import { shortRetentionMs, type Overwrites, type Workload } from './workloads.js';
 import { Writers } from './writers.js';
 
@@ -128,7 +128,6 @@ async function measureNodes({
     new MetricSamples(await (await fetch(`http://${address}/metrics`)).text());
   const nodes = await Promise.all(addresses.map(scrape));
   const largest = (name: string): number => Math.max(...nodes.map((node) => node.value(name) ?? NaN));
-  const heapBytesOf = (index: number): number => nodes[index]?.value('nodejs_heap_size_total_bytes') ?? 0;
   const held = nodes.flatMap((node) => node.series('kvorum_writes_held_seconds_total'));
   return {
     term: largest('kvorum_raft_term'),
@@ -138,7 +137,7 @@ async function measureNodes({
     debt: largest('kvorum_gc_debt_bytes'),
     unapplied: largest('kvorum_apply_lag_bytes'),
     requiredBytes: largest('kvorum_disk_required_bytes'),
-    memory: Math.max(...processes.map((node, index) => measureNodeMemory(node, heapBytesOf(index)))),
+    memory: Math.max(...measureMemory(processes).map(({ rssAnonBytes }) => rssAnonBytes)),
   };
 }
 

@@ -162,7 +162,9 @@ export const workloads: Readonly<Record<string, Workload>> = {
     keepsDefaultHistory: true,
     ...overwriting(batches),
   },
-  large: { minutes: 10, start: overwriting({ writers: 8, keys: 100, valueBytes: 262_144, putsPerWrite: 1 }).start },
+  // A node's first scrub starts within ten minutes. Under large values it grows V8's young generation once, by 40 MiB,
+  // so the first third of the run, which is the warm-up, must include that scrub.
+  large: { minutes: 35, start: overwriting({ writers: 8, keys: 100, valueBytes: 262_144, putsPerWrite: 1 }).start },
   queue: { minutes: 10, start: startQueue },
   purge: { minutes: 10, start: startPurge },
   events: { minutes: 10, start: startEvents },
