@@ -8,8 +8,8 @@ afterAll(cleanUpAll);
 
 test('after chaos, the audit of the shop finds three planted errors and no others', async () => {
   // The fault that outlasts a lease postpones all others, and can take half a minute. Up to nine kills also
-  // precede the first restart.
-  const shop = startShop(['--chaos', '--seconds', '120'], ['--seed', '2']);
+  // precede the first restart. A slow machine needs more than two minutes to get there.
+  const shop = startShop(['--chaos', '--seconds', '240'], ['--seed', '2']);
   await untilPrints(shop, opened);
   const kv = await connectTo(opened.exec(shop.stderr())?.[1]?.split(',') ?? []);
   await kv.transact((tx) => {
