@@ -1,5 +1,7 @@
 // Decides whether a series of measurements has levelled off.
 
+import { percentile } from '../../src/chaos/report/stats.js';
+
 /** Fewer samples cannot show a trend. */
 export const samplesMin = 9;
 
@@ -18,5 +20,6 @@ export function keepsGrowing(series: readonly number[], slack: number): boolean 
 }
 
 function lowerQuartile(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(values.length / 4)] ?? NaN;
+  const sorted = values.toSorted((a, b) => a - b);
+  return percentile(sorted, 0.25);
 }
