@@ -26,3 +26,8 @@ test('a leak is found, whatever the first sample and despite a dip at the end', 
   expect(keepsGrowing(leak.with(0, 0), slack)).toBe(true);
   expect(keepsGrowing(leak.with(350, 5), slack)).toBe(true);
 });
+
+test('tall steps do not hide a slow leak', () => {
+  const leak = seriesOf((index) => 2 * sawtooth(index) + index / 5);
+  expect(keepsGrowing(leak, slack)).toBe(true);
+});
