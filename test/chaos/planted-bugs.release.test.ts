@@ -12,7 +12,7 @@ vi.setConfig({ maxConcurrency: 2, testTimeout: 3 * testTimeoutMs });
 // The shop's check waits until the service has shipped its backlog, which takes a slow machine more than the default 30 s.
 const flagsFor = (seed: number) => ['--seed', String(seed), '--command-timeout', `${waitTimeoutMs}ms`];
 
-test.concurrent.for<PlantedBug>(Object.values(plantedBugs))('one of three default runs finds $name', async (bug) => {
+test.concurrent.for<PlantedBug>(Object.values(plantedBugs))('one of three seeds finds $name', async (bug) => {
   const runWithSeed = (seed: number) => runPrograms(bug.programs, [bug], flagsFor(seed));
   let run = await runWithSeed(1);
   for (const seed of [2, 3]) if (!isFound(bug, run)) run = await runWithSeed(seed);
@@ -22,7 +22,7 @@ test.concurrent.for<PlantedBug>(Object.values(plantedBugs))('one of three defaul
 test.concurrent.for([
   ...[1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map((seed) => ['shop', seed] as const),
   ...[1, 2].map((seed) => ['bookings', seed] as const),
-])('a default run passes the correct %s with seed %i', async ([name, seed]) => {
+])('the default plan passes the correct %s with seed %i', async ([name, seed]) => {
   const { code, stdout } = await runPrograms(programs[name], [], flagsFor(seed));
   expect(code, stdout).toBe(0);
 });
